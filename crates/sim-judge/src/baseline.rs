@@ -72,7 +72,8 @@ impl Timing {
         let mut commit_delay = Duration::ZERO;
         for trace in &history.inputs {
             for record in &trace.records {
-                let fetch = trace.fetches.iter().find(|it| it.topic == record.partition.topic);
+                let fetch =
+                    trace.fetches.iter().find(|fetch| fetch.topic == record.partition.topic);
                 if let (Some(fetch), Some(commit)) = (fetch, commits.first_past(record)) {
                     // The time until its output is spent in a queue, and not in waiting for a
                     // timer.
@@ -91,7 +92,8 @@ impl Timing {
         // Later outputs were buffered, so they say nothing about the speed.
         let second_pass = history.inputs.get(count).map_or(Instant::FAR, |trace| trace.written);
         let outputs = first_pass.iter().flat_map(output_times).filter(|at| *at <= second_pass);
-        let passed = history.checks.iter().find(|it| it.failure.is_none() && it.inputs >= count);
+        let passed =
+            history.checks.iter().find(|check| check.failure.is_none() && check.inputs >= count);
         let finished = outputs.max().or(passed.map(|check| check.started)).unwrap_or(first.written);
         Timing {
             startup: first.written.since(started),
@@ -169,6 +171,72 @@ pub enum Unrepeatable {
     CannotFlush,
 }
 
+/// The two runs without faults.
+struct NormalRuns<'a> {
+    runs: [&'a History; 2],
+    /// The number of inputs in one pass.
+    count: usize,
+    judged: &'a BTreeSet<Destination>,
+}
+
+impl<'a> NormalRuns<'a> {
+    fn output_counts(&self, trace: &Trace) -> Vec<usize> {
+        self.judged.iter().map(|destination| trace.arrivals(destination).len()).collect()
+    }
+
+    fn is_dropped(&self, trace: &Trace) -> bool {
+        trace.is_accepted() && self.output_counts(trace).iter().all(|count| *count == 0)
+    }
+
+    /// Returns a delivered copy of an input that a run has dropped. An accepted input that has an
+    /// output in any run or pass must always have it.
+    fn replacement(&self, run: &History, input: usize) -> Option<&'a Trace> {
+        if !self.is_dropped(&run.inputs[input]) {
+            return None;
+        }
+        let mut copies =
+            self.runs.into_iter().flat_map(|run| run.inputs[input..].iter().step_by(self.count));
+        copies.find(|trace| trace.is_accepted() && !self.is_dropped(trace))
+    }
+
+    /// Returns the first pass of a run, as it would be without lost inputs.
+    fn first_pass(&self, run: &'a History) -> Vec<&'a Trace> {
+        (0..self.count)
+            .map(|input| self.replacement(run, input).unwrap_or(&run.inputs[input]))
+            .collect()
+    }
+
+    fn loses_input(&self) -> bool {
+        self.runs
+            .iter()
+            .any(|run| (0..self.count).any(|input| self.replacement(run, input).is_some()))
+    }
+
+    /// Returns whether some outputs appear only after further inputs.
+    fn buffers(&self) -> bool {
+        if self.runs[1].is_fixed {
+            self.runs.iter().any(|run| !self.repeats_outputs(run, false))
+        } else {
+            self.runs.iter().any(|run| !late_inputs(run, self.judged).is_empty())
+        }
+    }
+
+    /// Returns whether the later passes of a run have as many outputs as the first. If the
+    /// application buffers, the last pass may have fewer, because no input follows to flush it.
+    fn repeats_outputs(&self, run: &History, buffers: bool) -> bool {
+        let (first, later) = run.inputs.split_at(self.count);
+        if later.is_empty() || run.check_failure().is_some() {
+            return false;
+        }
+        later.iter().enumerate().all(|(number, trace)| {
+            let old = self.output_counts(&first[number % self.count]);
+            let new = self.output_counts(trace);
+            let may_be_buffered = buffers && later.len() - number <= self.count;
+            old == new || (may_be_buffered && old.iter().zip(&new).all(|(old, new)| new <= old))
+        })
+    }
+}
+
 impl Baseline {
     /// Compares two runs of a test without further options.
     #[cfg(any(test, feature = "fixtures"))]
@@ -195,52 +263,29 @@ impl Baseline {
     }
 
     fn compare(runs: [&History; 2], count: usize, scope: Scope) -> Result<Baseline, Unrepeatable> {
-        let inventory::Outputs { judged, steps } = inventory::find_outputs(runs, count, &scope);
-        let counts = |trace: &Trace| -> Vec<usize> {
-            judged.iter().map(|it| trace.arrivals(it).len()).collect()
-        };
-        // An accepted input that has an output in any run or pass must always have it.
-        let is_dropped =
-            |trace: &Trace| trace.is_accepted() && counts(trace).iter().all(|it| *it == 0);
-        let delivered = |input: usize| {
-            let mut copies = runs.iter().flat_map(|run| run.inputs[input..].iter().step_by(count));
-            copies.find(|trace| trace.is_accepted() && !is_dropped(trace))
-        };
-        let mut loses_without_faults = false;
-        let [one, other]: [Vec<&Trace>; 2] = runs.map(|run| {
-            let traces = run.inputs[..count].iter().enumerate().map(|(input, trace)| {
-                let delivered = if is_dropped(trace) { delivered(input) } else { None };
-                loses_without_faults |= delivered.is_some();
-                delivered.unwrap_or(trace)
-            });
-            traces.collect()
-        });
-        let differing = one.iter().zip(&other).filter(|(a, b)| counts(a) != counts(b)).count();
+        let inventory::CountedDestinations { judged, steps } =
+            inventory::find_outputs(runs, count, &scope);
+        let normal = NormalRuns { runs, count, judged: &judged };
+        let [one, other] = runs.map(|run| normal.first_pass(run));
+        let differing = one
+            .iter()
+            .zip(&other)
+            .filter(|(one, other)| normal.output_counts(one) != normal.output_counts(other))
+            .count();
         if differing > 0 {
             return Err(Unrepeatable::Differs(differing));
         }
         let is_fixed = runs[1].is_fixed;
-        let repeats = |run: &&History, buffers: bool| {
-            let (first, later) = run.inputs.split_at(count);
-            let is_same = |number: usize| {
-                let (old, new) = (counts(&first[number % count]), counts(&later[number]));
-                let may_be_buffered = buffers && later.len() - number <= count;
-                old == new || (may_be_buffered && old.iter().zip(&new).all(|(old, new)| new <= old))
-            };
-            !later.is_empty() && run.check_failure().is_none() && (0..later.len()).all(is_same)
-        };
-        let buffers = runs.iter().any(|run| match is_fixed {
-            true => !repeats(run, false),
-            false => !late_inputs(run, &judged).is_empty(),
-        });
-        let can_repeat = !is_fixed && runs.iter().all(|run| repeats(run, buffers));
+        let loses_without_faults = normal.loses_input();
+        let buffers = normal.buffers();
+        let can_repeat = !is_fixed && runs.iter().all(|run| normal.repeats_outputs(run, buffers));
         if buffers && !can_repeat && !is_fixed {
             return Err(Unrepeatable::CannotFlush);
         }
         let roles = roles::of(runs[1]);
         let expected = expected_outputs(&other, runs, &roles);
         let groups: [BTreeSet<Name>; 2] =
-            runs.map(|run| run.offsets.keys().map(|it| it.group.clone()).collect());
+            runs.map(|run| run.offsets.keys().map(|reader| reader.group.clone()).collect());
         let registry_requests = runs[0].registry_requests.min(runs[1].registry_requests);
         Ok(Baseline {
             content: Content::new(runs, count, &judged),
@@ -274,25 +319,30 @@ impl Baseline {
     /// Returns the role of a table. One that was always empty is known only without its schema.
     pub fn role(&self, table: &str) -> Option<Role> {
         let emptied =
-            || self.roles.get(table.rsplit('.').next()?).filter(|it| **it == Role::Emptied);
+            || self.roles.get(table.rsplit('.').next()?).filter(|role| **role == Role::Emptied);
         self.roles.get(table).or_else(emptied).copied()
     }
 
     /// Returns the number of outputs of one pass in a destination.
     pub fn total(&self, destination: &Destination) -> usize {
-        self.expected.iter().filter_map(|it| it.get(destination)).map(|it| it.count).sum()
+        self.expected
+            .iter()
+            .filter_map(|outputs| outputs.get(destination))
+            .map(|outputs| outputs.count)
+            .sum()
     }
 
     /// Returns whether a destination gets records, and none of them has a token.
     pub fn is_opaque(&self, destination: &Destination) -> bool {
         let Destination::Topic(topic) = destination else { return false };
         let mut logs = self.history.logs.iter();
-        logs.any(|(it, log)| it.topic == *topic && log.end > 0) && self.total(destination) == 0
+        logs.any(|(partition, log)| partition.topic == *topic && log.end > 0)
+            && self.total(destination) == 0
     }
 
     /// Returns whether an input has an output that the claims are about.
     pub fn has_output(&self, input: usize) -> bool {
-        self.expected(input).keys().any(|it| self.judged.contains(it))
+        self.expected(input).keys().any(|destination| self.judged.contains(destination))
     }
 
     /// Returns whether no output has a token, so that only totals or a check are judged.
@@ -362,7 +412,9 @@ pub fn late_inputs(run: &History, judged: &BTreeSet<Destination>) -> BTreeSet<us
         let Some(started_at) = run.inputs.get(next).map(|trace| trace.written) else { continue };
         late.extend((0..next).filter(|input| {
             let trace = &run.inputs[*input];
-            judged.iter().any(|it| trace.arrivals(it).first().is_some_and(|at| *at > started_at))
+            judged.iter().any(|destination| {
+                trace.arrivals(destination).first().is_some_and(|at| *at > started_at)
+            })
         }));
     }
     late

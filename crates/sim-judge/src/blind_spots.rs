@@ -29,7 +29,7 @@ pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<String> {
 pub fn unjudged_order(baseline: &Baseline, claims: &[Claim]) -> Option<String> {
     Kind::Reordered.bound(claims)?;
     let mut topics = Vec::new();
-    for destination in baseline.scope.named.iter().filter(|it| baseline.total(it) > 0) {
+    for destination in baseline.scope.named.iter().filter(|named| baseline.total(named) > 0) {
         if let Destination::Topic(topic) = destination {
             topics.push(topic);
         }

@@ -122,7 +122,7 @@ impl Entry {
 
     /// Returns whether it can follow other rounds in a trial. An essential one is retried alone.
     fn fits(&self, state: State) -> bool {
-        let needs_leaders = self.case.faults.iter().any(|it| it.partition.is_some());
+        let needs_leaders = self.case.faults.iter().any(|fault| fault.partition.is_some());
         let is_alone = self.case.needs_new_trial() || (self.case.is_essential && self.attempts > 0);
         !is_alone && (!needs_leaders || !state.have_leaders_moved)
     }
@@ -241,6 +241,12 @@ pub fn round_of(trial: &Finished, judgment: &Judgment, violation: Violation) -> 
     round_at(&trial.rounds, at.unwrap_or(Instant::FAR))
 }
 
+/// Returns whether an input may still turn out to be lost, so that its round has not passed.
+fn is_undecided(delivery: &Delivery) -> bool {
+    let Delivery::NotJudged(reason) = *delivery else { return false };
+    reason.is_open() || reason == Reason::Buffered
+}
+
 /// Returns the recovery in a round, if that had one fault that is quick to repeat.
 fn recovery_in<'a>(
     baseline: &'a Baseline,
@@ -345,17 +351,21 @@ impl Coverage {
         if self.unknown_write.is_none() && self.inventory.unknown().next().is_some() {
             self.unknown_write = UnknownWrite::find(baseline, trial);
         }
-        for (input, _) in
-            judgment.results.iter().enumerate().filter(|it| *it.1 == Delivery::Diverted)
+        for (input, _) in judgment
+            .results
+            .iter()
+            .enumerate()
+            .filter(|(_, delivery)| **delivery == Delivery::Diverted)
         {
             let topics = diversions(baseline, &trial.history, input)
-                .map(|it| it.partition.topic.to_string());
+                .map(|record| record.partition.topic.to_string());
             let tables = extra_tables(baseline, &trial.history, input);
             self.diverted_to
                 .extend(topics.chain(tables.map(|table| TableName::parse(table).to_string())));
         }
         let violations = judgment.violations(claims).into_iter();
-        let violating_round = violations.map(|it| round_of(trial, judgment, it)).min();
+        let violating_round =
+            violations.map(|violation| round_of(trial, judgment, violation)).min();
         for (index, round) in trial.rounds.iter().enumerate() {
             let status = match violating_round {
                 Some(violating_round) if index == violating_round => Status::Violated,
@@ -389,8 +399,10 @@ impl Coverage {
                 entry.status = status;
             }
         }
-        let consumed =
-            judgment.results.iter().position(|it| *it == Delivery::NotJudged(Reason::Consumed));
+        let consumed = judgment
+            .results
+            .iter()
+            .position(|delivery| *delivery == Delivery::NotJudged(Reason::Consumed));
         if let (Some(input), None) = (consumed, &self.dead_end)
             && let Some(record) = diversions(baseline, &trial.history, input).last()
         {
@@ -445,10 +457,6 @@ impl Coverage {
     /// Returns the result of a round that violated no claim.
     fn status_of(&mut self, trial: &Finished, judgment: &Judgment, index: usize) -> Status {
         let round = &trial.rounds[index];
-        let is_undecided = |delivery: &Delivery| {
-            let Delivery::NotJudged(reason) = *delivery else { return false };
-            reason.is_open() || reason == Reason::Buffered
-        };
         if !round.is_complete || judgment.results[round.inputs.clone()].iter().any(is_undecided) {
             return match &trial.end {
                 End::Aborted(_) => Status::Waiting,
@@ -456,18 +464,9 @@ impl Coverage {
                 End::Settled => Status::Stalled("some of its inputs could not be judged".into()),
             };
         }
-        let mut allowed = Vec::new();
-        for kind in Kind::ALL {
-            let is_its = |problem: &&Problem| round_at(&trial.rounds, problem.at) == index;
-            let inputs: BTreeSet<usize> =
-                judgment.of(kind).filter(is_its).map(|it| it.input).collect();
-            if let count @ 1.. = inputs.len() + judgment.keys(kind) {
-                let seen = self.occurrences.entry(kind).or_default();
-                (seen.faults, seen.max) = (seen.faults + 1, seen.max.max(count));
-                allowed.push(format!("{count} {}", kind.key()));
-            }
-        }
-        let end = trial.rounds.get(index + 1).map_or(judgment.results.len(), |it| it.inputs.start);
+        let mut allowed = self.count_allowed_problems(trial, judgment, index);
+        let end =
+            trial.rounds.get(index + 1).map_or(judgment.results.len(), |next| next.inputs.start);
         let results = judgment.results[round.inputs.start..end].iter();
         if results.clone().any(|delivery| *delivery == Delivery::NotJudged(Reason::Consumed)) {
             return Status::Missed(Miss::Unjudged);
@@ -482,6 +481,27 @@ impl Coverage {
             None if allowed.is_empty() => Status::Passed,
             None => Status::Allowed(allowed.join(", ")),
         }
+    }
+
+    /// Counts the problems of a round that the claims allow, and describes each kind.
+    fn count_allowed_problems(
+        &mut self,
+        trial: &Finished,
+        judgment: &Judgment,
+        index: usize,
+    ) -> Vec<String> {
+        let mut allowed = Vec::new();
+        for kind in Kind::ALL {
+            let is_in_round = |problem: &&Problem| round_at(&trial.rounds, problem.at) == index;
+            let inputs: BTreeSet<usize> =
+                judgment.of(kind).filter(is_in_round).map(|problem| problem.input).collect();
+            if let count @ 1.. = inputs.len() + judgment.keys(kind) {
+                let seen = self.occurrences.entry(kind).or_default();
+                (seen.faults, seen.max) = (seen.faults + 1, seen.max.max(count));
+                allowed.push(format!("{count} {}", kind.key()));
+            }
+        }
+        allowed
     }
 
     /// Adds cases for the lookups and the topics that only trials with faults show, and gives up
@@ -510,14 +530,17 @@ impl Coverage {
         }
         for round in &trial.rounds {
             let Some(Miss::NoRequest(Target::Kafka(api))) = round.miss else { continue };
-            let Some(fault) = round.job.case.faults.iter().find(|it| it.request == api) else {
+            let Some(fault) = round.job.case.faults.iter().find(|fault| fault.request == api)
+            else {
                 continue;
             };
             if self.requests.iter().any(|kind| kind.api == api && kind.process == fault.process) {
                 continue;
             }
-            for entry in
-                self.entries.iter_mut().filter(|it| it.needs_run() && !it.case.is_essential)
+            for entry in self
+                .entries
+                .iter_mut()
+                .filter(|entry| entry.needs_run() && !entry.case.is_essential)
             {
                 let first = entry.case.main_fault();
                 if first.request == api && first.process == fault.process {

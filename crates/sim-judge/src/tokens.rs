@@ -187,8 +187,9 @@ impl Finder {
                 return found.is_empty().then_some(number);
             }
             let mut known = self.false_matches.get(&number).into_iter().flatten();
-            let is_known = known
-                .any(|it| found.before.ends_with(&it.before) && found.after.starts_with(&it.after));
+            let is_known = known.any(|digits| {
+                found.before.ends_with(&digits.before) && found.after.starts_with(&digits.after)
+            });
             (!is_known).then_some(number)
         })
     }

@@ -69,6 +69,17 @@ struct Shape {
     has_ids: bool,
 }
 
+/// Why the records without tokens in a topic cannot be compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+enum Incomparable {
+    #[error("they have no key")]
+    NoKey,
+    #[error("their windows follow the clock, and not the event time")]
+    ClockWindows,
+    #[error("their keys differ between two runs without faults")]
+    UnstableKeys,
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct Content {
     with_tokens: BTreeMap<TopicName, Shape>,
@@ -76,7 +87,7 @@ pub struct Content {
     tables: BTreeMap<Name, TableShape>,
     profiles: BTreeMap<Destination, Profile>,
     /// Why the outputs without tokens in a topic cannot be compared.
-    incomparable: BTreeMap<TopicName, &'static str>,
+    incomparable: BTreeMap<TopicName, Incomparable>,
     /// The values of `--ignore-field`.
     pub ignored: Vec<String>,
 }
@@ -85,7 +96,7 @@ pub fn without_indexes(path: &str) -> String {
     if !path.contains('[') && !path.starts_with(|first: char| first.is_ascii_digit()) {
         return path.into();
     }
-    let rest = |part| str::trim_start_matches(part, |it: char| it.is_ascii_digit());
+    let rest = |part| str::trim_start_matches(part, |character: char| character.is_ascii_digit());
     path.split('[').map(rest).collect::<Vec<&str>>().join("[")
 }
 
@@ -162,7 +173,7 @@ fn count_set(values: &[String]) -> usize {
 
 /// Returns whether some text seems to contain a date or a Unix time.
 fn has_time(text: &str) -> bool {
-    text.split(|it: char| !it.is_ascii_digit() && !"-.".contains(it))
+    text.split(|character: char| !character.is_ascii_digit() && !"-.".contains(character))
         .any(|word| word.split('.').next().is_some_and(|whole| whole.len() >= 10))
 }
 
@@ -218,8 +229,7 @@ impl Shape {
     }
 
     fn key_of(&self, fields: &Fields) -> String {
-        let parts =
-            fields.iter().filter(|it| it.0.starts_with("key") || self.window.contains(it.0));
+        let parts = fields.iter().filter(|(path, _)| self.is_key(path));
         let parts = parts.map(|(path, field)| format!("{} {}", field_name(path), text(field)));
         parts.collect::<Vec<String>>().join(", ")
     }
@@ -232,25 +242,40 @@ impl Shape {
         history.updates_in(topic).map(|update| (self.key_of(&update.fields), update)).collect()
     }
 
-    fn of_updates(runs: [&History; 2], topic: &str) -> Result<Shape, &'static str> {
+    fn of_updates(runs: [&History; 2], topic: &str) -> Result<Shape, Incomparable> {
         let updates: Vec<&Update> = runs.iter().flat_map(|run| run.updates_in(topic)).collect();
         let mut shape = Shape { window: window_paths(&updates), ..Shape::default() };
-        let fields = || updates.iter().flat_map(|update| update.fields.iter());
-        let is_key = |path: &String| path.starts_with("key") || shape.window.contains(path);
+        shape.check_keys(&updates)?;
         let [one, other] = runs.map(|run| shape.last_values(run, topic));
-        if fields().any(|(path, field)| path == "key" && text(field) == "null") {
-            return Err("they have no key");
-        } else if fields().any(|(path, field)| *field == Field::Clock && is_key(path)) {
-            return Err("their windows follow the clock, and not the event time");
-        } else if !one.keys().eq(other.keys()) {
-            return Err("their keys differ between two runs without faults");
+        if !one.keys().eq(other.keys()) {
+            return Err(Incomparable::UnstableKeys);
         }
         for (one, other) in one.values().zip(other.values()) {
             shape.widen((0, &[&one.fields]), (0, &[&other.fields]), Stability::Unstable);
         }
-        shape.fields.values_mut().for_each(|it| *it = Stability::Stateful.max(*it));
+        shape
+            .fields
+            .values_mut()
+            .for_each(|stability| *stability = Stability::Stateful.max(*stability));
         shape.is_overwritten = shape.window.is_empty() && !shape.accumulates(runs[1], topic);
         Ok(shape)
+    }
+
+    /// Returns whether a field identifies an aggregate: it is a part of its key or its window.
+    fn is_key(&self, path: &String) -> bool {
+        path.starts_with("key") || self.window.contains(path)
+    }
+
+    /// Checks that each update has a key by which it can be found in another run.
+    fn check_keys(&self, updates: &[&Update]) -> Result<(), Incomparable> {
+        let mut fields = updates.iter().flat_map(|update| update.fields.iter());
+        if fields.clone().any(|(path, field)| path == "key" && text(field) == "null") {
+            Err(Incomparable::NoKey)
+        } else if fields.any(|(path, field)| *field == Field::Clock && self.is_key(path)) {
+            Err(Incomparable::ClockWindows)
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns whether most keys of the first pass end the second with a value that they had not
@@ -315,7 +340,9 @@ impl Content {
     pub fn is_stateful(&self) -> bool {
         let mut fields = self.with_tokens.values().flat_map(|shape| &shape.fields);
         self.has_aggregates()
-            || fields.any(|(path, it)| *it == Stability::Stateful && !self.is_ignored(path))
+            || fields.any(|(path, stability)| {
+                *stability == Stability::Stateful && !self.is_ignored(path)
+            })
     }
 
     pub fn is_ignored(&self, path: &str) -> bool {
@@ -474,10 +501,10 @@ impl Content {
     pub fn of_aggregates(&self, base: &History, history: &History) -> Vec<Change> {
         let (mut changes, none) = (Vec::new(), Fields::new());
         for (topic, shape) in &self.without_tokens {
-            let both = [base, history].map(|it| shape.last_values(it, topic));
+            let both = [base, history].map(|run| shape.last_values(run, topic));
             for key in both.iter().flat_map(BTreeMap::keys).collect::<BTreeSet<&String>>() {
                 let fields =
-                    both.each_ref().map(|all| all.get(key).map_or(&none, |it| &*it.fields));
+                    both.each_ref().map(|all| all.get(key).map_or(&none, |update| &*update.fields));
                 let mut paths = self.differences(shape, fields, Stability::Stateful, text);
                 paths.retain(|path| !shape.window.contains(path));
                 changes.extend(paths.first().map(|path| Change {
@@ -501,11 +528,11 @@ impl Content {
         let (shape, all): (_, Vec<&Fields>) = match change.input {
             Some(_) => (
                 &self.with_tokens[topic],
-                history.inputs.iter().flat_map(|it| outputs(it, topic)).collect(),
+                history.inputs.iter().flat_map(|trace| outputs(trace, topic)).collect(),
             ),
             None => (
                 &self.without_tokens[topic],
-                history.updates_in(topic).map(|it| &*it.fields).collect(),
+                history.updates_in(topic).map(|update| &*update.fields).collect(),
             ),
         };
         let same_key = all.into_iter().filter(|fields| shape.key_of(fields) == change.key);

@@ -40,6 +40,18 @@ struct Cell<'a> {
     field: &'a Field,
 }
 
+impl Cell<'_> {
+    /// Returns whether it has a time or a token, which an input overwrites instead of adding to it.
+    fn is_replaced(&self, tokens: &BTreeSet<String>) -> bool {
+        let text = text(self.field);
+        (has_time(&text) && number(&text).is_none()) || has_token(&text, tokens)
+    }
+
+    fn is_amount(&self, tokens: &BTreeSet<String>) -> bool {
+        number(&text(self.field)).is_some() && !self.is_replaced(tokens)
+    }
+}
+
 /// Returns the inputs of the cells that are NULL.
 fn nulls(cells: &[Cell<'_>]) -> Vec<Option<usize>> {
     cells.iter().filter(|cell| cell.field.is_null()).map(|cell| cell.input).collect()
@@ -76,27 +88,29 @@ impl TableShape {
         shape.is_sink = is_sink;
         shape.has_totals = table.rows.iter().any(|row| shape.input_of(row).is_none());
         let other = shape.columns(runs[0].table(name));
-        let halfway = shape.columns(runs[1].tables_after_first_pass.get(name).map(|it| &**it));
+        let halfway =
+            shape.columns(runs[1].tables_after_first_pass.get(name).map(|table| &**table));
         let tokens: BTreeSet<String> =
             table.rows.iter().flat_map(|row| &row.inputs).map(|input| token(*input)).collect();
         for (path, cells) in shape.columns(Some(table)) {
-            let texts = || cells.iter().map(|cell| text(cell.field));
-            let is_replaced = |text: String| {
-                (has_time(&text) && number(&text).is_none()) || has_token(&text, &tokens)
-            };
             if other.get(&path).is_some_and(|others| nulls(others) == nulls(&cells)) {
                 shape.stable_nulls.insert(path.clone());
             }
-            if table.generated.contains(&path) || cells.iter().any(|it| *it.field == Field::Clock) {
+            if table.generated.contains(&path)
+                || cells.iter().any(|cell| *cell.field == Field::Clock)
+            {
                 shape.unstable.insert(path);
             } else if other.get(&path) != Some(&cells) {
-                let is_number = |text: String| number(&text).is_some() && !is_replaced(text);
+                // A total that differs between two runs without faults may have a race.
                 let is_id = table.key.contains(&path) || has_word(&path, &["id"]);
-                if !is_sink && !is_id && texts().all(is_number) {
+                if !is_sink && !is_id && cells.iter().all(|cell| cell.is_amount(&tokens)) {
                     shape.racing.insert(path.clone());
                 }
                 shape.unstable.insert(path);
-            } else if is_sink || (halfway.get(&path) != Some(&cells) && !texts().any(is_replaced)) {
+            } else if is_sink
+                || (halfway.get(&path) != Some(&cells)
+                    && !cells.iter().any(|cell| cell.is_replaced(&tokens)))
+            {
                 shape.fault_sensitive.insert(path);
             }
         }
@@ -220,7 +234,7 @@ impl Content {
                 }
                 for rows in pairs.into_iter().filter(|rows| input.is_none() || rows[0].is_some()) {
                     let [expected, found] =
-                        rows.map(|row| row.map(|it| self.project(shape, it)).unwrap_or_default());
+                        rows.map(|row| row.map(|row| self.project(shape, row)).unwrap_or_default());
                     let mut paths = expected.keys().chain(found.keys()).copied();
                     let path = paths.find(|path| expected.get(path) != found.get(path));
                     changes.extend(path.map(|path| Change {

@@ -140,7 +140,7 @@ fn request(call: &Call, earlier: &[&Call]) -> Fact {
 
 /// Returns the calls for an input, and those without tokens that follow them or have failed.
 pub fn of(history: &History, input: Option<usize>) -> Vec<Fact> {
-    let mut calls: Vec<&Call> = input.iter().flat_map(|it| history.calls_of(*it)).collect();
+    let mut calls: Vec<&Call> = input.iter().flat_map(|input| history.calls_of(*input)).collect();
     let removal = input.and_then(|input| outbox_removal(history, input));
     let transactions = Vec::from_iter(calls.iter().chain(&removal).map(|call| call.transaction));
     let attributed = history.calls.iter().filter(|call| !call.inputs.is_empty());
@@ -151,7 +151,8 @@ pub fn of(history: &History, input: Option<usize>) -> Vec<Fact> {
         if call.has_tokens() {
             latest.insert(&call.by, &call.inputs);
         }
-        let follows = latest.get(&call.by).zip(input).is_some_and(|(it, input)| **it == [input]);
+        let follows =
+            latest.get(&call.by).zip(input).is_some_and(|(inputs, input)| **inputs == [input]);
         let is_related = call.is_change() && (follows || transactions.contains(&call.transaction));
         !call.has_tokens()
             && !of_others.contains(&call.transaction)

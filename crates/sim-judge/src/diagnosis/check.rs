@@ -8,7 +8,7 @@ use crate::history::{Check, CommitIndex, EventKind, Fetch, Logged, Trace};
 
 /// Returns the first and the last delivery of an input from its topic, if there were several.
 fn redelivery(trace: &Trace) -> Option<(&Fetch, &Fetch)> {
-    let mut fetches = trace.fetches.iter().filter(|it| it.topic == trace.partition.topic);
+    let mut fetches = trace.fetches.iter().filter(|fetch| fetch.topic == trace.partition.topic);
     fetches.next().zip(fetches.next_back())
 }
 
@@ -77,9 +77,10 @@ impl Evidence<'_> {
         let stops = self.stops();
         let by = &history.commits.iter().find(|commit| stops.contains(&commit.by))?.by;
         let stopped = self.stopped(by)?;
-        let mut starts = history.events.iter().filter(|it| it.kind == EventKind::Started);
+        let mut starts = history.events.iter().filter(|event| event.kind == EventKind::Started);
         let restarted = starts.find(|event| event.at > stopped)?.at;
-        let check = self.checks(stopped, restarted).next().filter(|it| it.failure.is_some())?;
+        let check =
+            self.checks(stopped, restarted).next().filter(|check| check.failure.is_some())?;
         let commits = CommitIndex::new(&history.commits);
         let is_committed = history.inputs[..check.inputs].iter().all(|trace| {
             let commit = trace.records.first().and_then(|record| commits.first_past(record));

@@ -11,7 +11,7 @@ use super::{Cause, Detail, Evidence, Explanation, explained, explained_with};
 use crate::call::{Access, Call, Operation, Protocol, TableName};
 use crate::claim::Kind;
 use crate::event::{EventKind, Instance};
-use crate::history::{Commit, Destination, History, Name, Submission};
+use crate::history::{Batch, Commit, Destination, History, Name, Submission, Trace};
 use crate::verdict::Problem;
 use crate::verdict::unfinished;
 
@@ -87,6 +87,23 @@ pub fn outbox_removal(history: &History, input: usize) -> Option<&Call> {
             && call.operation.has_same_object(&poll.operation)
             && (call.inputs.is_empty() || call.inputs.contains(&input))
     })
+}
+
+/// Returns whether a step gets an input from its sender, and not from a topic or an outbox.
+fn is_first_step(trace: &Trace, step: Option<Step<'_>>) -> bool {
+    step.is_none_or(|step| {
+        !step.is_relay()
+            && !trace.fetches.iter().any(|fetch| step.input_topic() == Some(&fetch.topic))
+    })
+}
+
+/// Explains a request that has failed halfway, which nothing repeats. One transaction can prevent
+/// that only if all its writes go to one database.
+fn kind_of_partial_request(trace: &Trace, destination: &Destination, calls: &[&Call]) -> Cause {
+    let is_in_database = destination.table().is_some()
+        && trace.records.is_empty()
+        && calls.iter().all(|call| call.operation.dependency == destination.location());
+    if is_in_database { Cause::SplitTransaction } else { Cause::DualWrite }
 }
 
 pub fn is_command(call: &Call) -> bool {
@@ -166,15 +183,14 @@ impl<'a> Evidence<'a> {
         let history = self.history;
         let trace = &history.inputs[input];
         let calls = self.calls_at(input, step);
-        let sent = history.batches_of(input).rfind(|it| Some(&it.to.topic) == destination.topic());
+        let sent =
+            history.batches_of(input).rfind(|batch| Some(&batch.to.topic) == destination.topic());
         let write = history.calls_of(input).rfind(|call| match step {
             Some(step) => step.is_attempted_by(call),
             None => destination.is_written_by(call),
         });
         let conflict = calls.last().copied().filter(|call| call.has_key_conflict);
-        if sent.is_some_and(|it| {
-            it.acks == Acks::None || it.acknowledged().is_some() || self.is_overtaken(it)
-        }) {
+        if sent.is_some_and(|batch| self.is_lost_by_producer(batch)) {
             return None;
         } else if let Some(call) = conflict.or(write).or(calls.last().copied())
             && let Some(cause) = self.misused_key(call, input)
@@ -184,28 +200,10 @@ impl<'a> Evidence<'a> {
             && step.is_none_or(|step| step.input_topic().is_none())
             && self.is_relayed(input, destination)
         {
-            // Without faults, a later write marks the row, so this one has only claimed it.
-            let table = Destination::Table(removal.operation.object.clone());
-            if unfinished(self.baseline, history, input, &table).is_some() {
-                return explained(Cause::Unknown, &removal.by);
-            }
-            return match destination {
-                Destination::Table(_) => explained(Cause::MarkerInSeparateTransaction, &removal.by),
-                Destination::Topic(_) | Destination::Route(_) | Destination::Sink => {
-                    explained(Cause::OutboxRemovedBeforeAck, &removal.by)
-                }
-            };
+            return explained(self.kind_of_early_removal(input, destination, removal), &removal.by);
         }
-        let is_first_step = step.is_none_or(|step| {
-            !step.is_relay()
-                && !trace.fetches.iter().any(|fetch| step.input_topic() == Some(&fetch.topic))
-        });
-        if trace.failure().is_some() && is_first_step {
-            // Nothing repeats a request that has failed halfway.
-            let is_in_database = destination.table().is_some()
-                && trace.records.is_empty()
-                && calls.iter().all(|call| call.operation.dependency == destination.location());
-            let cause = if is_in_database { Cause::SplitTransaction } else { Cause::DualWrite };
+        if trace.failure().is_some() && is_first_step(trace, step) {
+            let cause = kind_of_partial_request(trace, destination, &calls);
             return Some(Explanation::at_call(cause, calls.first()?));
         }
         let done = self.completion(input, step)?;
@@ -222,6 +220,31 @@ impl<'a> Evidence<'a> {
             None => destination.topic().is_none() && !write.is_some_and(Call::has_effect),
         };
         self.explain_completion(input, step, &done, is_unwritten)
+    }
+
+    /// Returns whether a batch got no error that the application could see. No call explains that.
+    fn is_lost_by_producer(&self, batch: &Batch) -> bool {
+        batch.acks == Acks::None || batch.acknowledged().is_some() || self.is_overtaken(batch)
+    }
+
+    /// Explains an outbox row that was deleted or marked although its output is missing.
+    fn kind_of_early_removal(
+        &self,
+        input: usize,
+        destination: &Destination,
+        removal: &Call,
+    ) -> Cause {
+        // Without faults, a later write marks the row, so this one has only claimed it.
+        let table = Destination::Table(removal.operation.object.clone());
+        if unfinished(self.baseline, self.history, input, &table).is_some() {
+            return Cause::Unknown;
+        }
+        match destination {
+            Destination::Table(_) => Cause::MarkerInSeparateTransaction,
+            Destination::Topic(_) | Destination::Route(_) | Destination::Sink => {
+                Cause::OutboxRemovedBeforeAck
+            }
+        }
     }
 
     /// Explains a loss by a lock, or by how the missing `write` was sent.
@@ -454,7 +477,7 @@ impl<'a> Evidence<'a> {
         let last = *writes.iter().max_by_key(|call| call.committed)?;
         let cause = match destination {
             Destination::Topic(_) => return None,
-            Destination::Route(_) if writes.iter().all(|it| it.idempotency_key.is_some()) => {
+            Destination::Route(_) if writes.iter().all(|write| write.idempotency_key.is_some()) => {
                 Cause::IdempotencyKeyChanged
             }
             Destination::Route(route)
@@ -518,7 +541,9 @@ impl<'a> Evidence<'a> {
         let calls = || self.history.calls_of(input).filter(|call| !self.locks.is_used_by(call));
         let checked = calls().rfind(|call| call.by == last.by && call.is_read());
         let is_race = checked.is_some_and(|check| {
-            calls().any(|it| it.by != last.by && it.has_effect() && it.committed > check.executed)
+            calls().any(|call| {
+                call.by != last.by && call.has_effect() && call.committed > check.executed
+            })
         });
         if is_separate {
             Cause::MarkerInSeparateTransaction
@@ -605,9 +630,12 @@ impl<'a> Evidence<'a> {
                 self.explain_repetition(input, last.or(history.calls_of(input).next_back())?);
             return Some(Explanation { input: Some(input), ..explanation });
         }
-        let retried = history.calls.iter().find(|it| it.has_effect() && it.failure.is_some());
+        let retried = history.calls.iter().find(|call| call.has_effect() && call.failure.is_some());
         let refetch = history.inputs.iter().find_map(|trace| trace.fetches.get(1));
-        explained(Cause::NonIdempotentWrite, retried.map(|it| &it.by).or(refetch.map(|it| &it.by))?)
+        explained(
+            Cause::NonIdempotentWrite,
+            retried.map(|call| &call.by).or(refetch.map(|fetch| &fetch.by))?,
+        )
     }
 
     fn explain_missing_write(&self, destination: &Destination) -> Option<Explanation> {

@@ -8,7 +8,7 @@ use seedlog::time::Instant;
 use super::step::is_poll;
 use super::{Cause, Evidence, Explanation, explained};
 use crate::call::Access;
-use crate::history::{Batch, Destination, EventKind, ExtraKind, Fetch, Logged, Trace};
+use crate::history::{Batch, Commit, Destination, EventKind, ExtraKind, Fetch, Logged, Trace};
 use crate::tokens::token;
 use crate::verdict::{Problem, excess};
 
@@ -79,37 +79,21 @@ impl<'a> Evidence<'a> {
         let excess = excess(self.baseline, history, input);
         let is_excess =
             |batch: &&Batch| excess.contains(&Destination::Topic(batch.to.topic.clone()));
-        let Some(topic) = history.batches_of(input).find(is_excess).map(|it| &it.to.topic) else {
+        let Some(topic) = history.batches_of(input).find(is_excess).map(|batch| &batch.to.topic)
+        else {
             let by_calls = self.explain_duplicate_by_calls(problem);
             return by_calls.or_else(|| self.explain_second_row(&history.inputs[input]));
         };
         let mut written: Vec<&Batch> = history.batches_of(input).collect();
-        written.retain(|it| it.to.topic == *topic && history.logged(it) == Logged::Readable);
+        written
+            .retain(|batch| batch.to.topic == *topic && history.logged(batch) == Logged::Readable);
         // The broker writes the retry of an idempotent producer only once.
         written.dedup_by(|retry, first| first.sequence.is_some() && retry.id == first.id);
         let [first, .., last] = written[..] else { return None };
-        // In a backlog, an instance fetches many records that it never processes.
-        let fetches = history.inputs[input].fetches.iter().filter(|fetch| {
-            fetch.at <= last.at
-                && fetch.by.process() == first.by.process()
-                && (first.by != last.by || fetch.by == first.by)
-        });
-        let is_retry = first.by == last.by
-            && first.id == last.id
-            && first.acknowledged().is_none()
-            && fetches.clone().all(|fetch| fetch.at <= first.at);
-        let normal = self.baseline.history.inputs[input % self.baseline.count()].fetches.iter();
-        let normal = normal.filter(|it| it.by.process() == first.by.process()).count();
-        let is_refetched = fetches.count() > normal && !is_retry;
-        let mut polls = history.calls_of(input).filter(|call| is_poll(history, call, input));
-        let mut writes = history
-            .calls_of(input)
-            .filter(|it| it.operation.access == Access::Insert && it.has_effect());
-        let is_relayed_again = polls.any(|poll| (first.at..last.at).contains(&poll.at))
-            && !writes.any(|write| write.at > first.at);
-        let cause = if is_relayed_again {
+        // A relay gets its input from a table, so without this order it would count as a resend.
+        let cause = if self.is_relayed_again(input, first, last) {
             Cause::OutboxResend
-        } else if !is_refetched {
+        } else if !self.is_refetched(input, first, last) {
             self.kind_of_resend(first, last)?
         } else if first.transactional_id.is_some() && last.transactional_id.is_some() {
             self.kind_of_repeated_transaction(input, first, last)?
@@ -123,14 +107,43 @@ impl<'a> Evidence<'a> {
         explained(cause, &last.by)
     }
 
+    /// Returns whether the last of two batches follows a further delivery of its input.
+    fn is_refetched(&self, input: usize, first: &Batch, last: &Batch) -> bool {
+        let history = self.history;
+        // In a backlog, an instance fetches many records that it never processes.
+        let fetches = history.inputs[input].fetches.iter().filter(|fetch| {
+            fetch.at <= last.at
+                && fetch.by.process() == first.by.process()
+                && (first.by != last.by || fetch.by == first.by)
+        });
+        let is_retry = first.by == last.by
+            && first.id == last.id
+            && first.acknowledged().is_none()
+            && fetches.clone().all(|fetch| fetch.at <= first.at);
+        let normal = self.baseline.history.inputs[input % self.baseline.count()].fetches.iter();
+        let normal = normal.filter(|fetch| fetch.by.process() == first.by.process()).count();
+        fetches.count() > normal && !is_retry
+    }
+
+    /// Returns whether a relay has polled the same row of an outbox again between two batches.
+    fn is_relayed_again(&self, input: usize, first: &Batch, last: &Batch) -> bool {
+        let history = self.history;
+        let mut polls = history.calls_of(input).filter(|call| is_poll(history, call, input));
+        let mut writes = history
+            .calls_of(input)
+            .filter(|call| call.operation.access == Access::Insert && call.has_effect());
+        polls.any(|poll| (first.at..last.at).contains(&poll.at))
+            && !writes.any(|write| write.at > first.at)
+    }
+
     /// Explains two writes for one delivery of an input.
     fn kind_of_resend(&self, first: &'a Batch, last: &'a Batch) -> Option<Cause> {
         let is_unacknowledged = first.acknowledged().is_none_or(|at| at > last.at);
         // An application repeats a send that failed, or for which it has stopped waiting.
-        let has_failure = self.history.batches.iter().any(|it| {
-            it.by == first.by
-                && (first.at..last.at).contains(&it.at)
-                && it.acknowledged().is_none_or(|at| at.since(it.at) > SLOW_RESPONSE)
+        let has_failure = self.history.batches.iter().any(|other| {
+            other.by == first.by
+                && (first.at..last.at).contains(&other.at)
+                && other.acknowledged().is_none_or(|at| at.since(other.at) > SLOW_RESPONSE)
         });
         if first.by != last.by {
             let is_relay = !self.history.is_consumer(first.by.process());
@@ -157,41 +170,50 @@ impl<'a> Evidence<'a> {
         first: &Batch,
         last: &Batch,
     ) -> Option<Cause> {
-        let (history, trace) = (self.history, &self.history.inputs[input]);
         let process = first.by.process();
-        let commits = || history.commits.iter().filter(|it| it.by.process() == process);
-        // The commit of the input in the transaction of a batch, and the end of that transaction.
-        let offsets_of = |batch: &Batch| {
-            let end = history.end_of(batch)?;
-            let commit = commits().find(|commit| {
-                commit.by == batch.by
-                    && commit.transactional_id == batch.transactional_id
-                    && commit.at <= end.at
-                    && trace
-                        .records
-                        .iter()
-                        .any(|it| it.partition == commit.of && it.offset < commit.offset)
-            });
-            Some((commit, end))
-        };
-        // An instance committed without a generation after another had received the input.
-        let is_unfenced = |batch: &Batch| {
-            let Some((Some(commit), end)) = offsets_of(batch) else { return false };
-            let mut others = trace.fetches.iter().filter(|it| it.by != batch.by);
-            !commit.has_generation
-                && (others.any(|it| it.by.process() == process && it.at <= end.at)
-                    || self.has_other_owner(batch, end.at))
-        };
-        let has_sent =
-            |api| history.has_sent(process, api) || self.baseline.history.has_sent(process, api);
-        if has_sent(Api::OffsetCommit) && !has_sent(Api::TxnOffsetCommit) {
+        if self.ever_sends(process, Api::OffsetCommit)
+            && !self.ever_sends(process, Api::TxnOffsetCommit)
+        {
             return Some(Cause::CommitOutsideTransaction);
-        } else if first.by != last.by && (is_unfenced(first) || is_unfenced(last)) {
+        }
+        let mut own = [first, last].into_iter().filter(|batch| batch.by.process() == process);
+        if first.by != last.by && own.any(|batch| self.is_unfenced(input, batch)) {
             return Some(Cause::UnfencedCommit);
         }
-        let (commit, end) = offsets_of(first)?;
+        let end = self.history.end_of(first)?;
+        // Without a response, the instance may have treated a committed transaction as aborted.
         let is_misread = first.by == last.by && !end.is_acknowledged;
-        (commit.is_none() || is_misread).then_some(Cause::TransactionRepeated)
+        let lacks_offsets = self.commit_in_transaction(input, first, end.at).is_none();
+        (lacks_offsets || is_misread).then_some(Cause::TransactionRepeated)
+    }
+
+    /// Returns whether a process has sent a kind of request, in this trial or without faults.
+    fn ever_sends(&self, process: &str, api: Api) -> bool {
+        self.history.has_sent(process, api) || self.baseline.history.has_sent(process, api)
+    }
+
+    /// Returns the commit of an input by the producer of a batch, until its transaction ended.
+    fn commit_in_transaction(&self, input: usize, batch: &Batch, end: Instant) -> Option<&Commit> {
+        let records = &self.history.inputs[input].records;
+        self.history.commits.iter().find(|commit| {
+            commit.by == batch.by
+                && commit.transactional_id == batch.transactional_id
+                && commit.at <= end
+                && records
+                    .iter()
+                    .any(|record| record.partition == commit.of && record.offset < commit.offset)
+        })
+    }
+
+    /// Returns whether the producer of a batch committed an input without a generation, after
+    /// another instance had taken over. With a generation, the broker would have rejected that.
+    fn is_unfenced(&self, input: usize, batch: &Batch) -> bool {
+        let Some(end) = self.history.end_of(batch) else { return false };
+        let Some(commit) = self.commit_in_transaction(input, batch, end.at) else { return false };
+        let has_other_reader = self.history.inputs[input].fetches.iter().any(|fetch| {
+            fetch.by != batch.by && fetch.by.process() == batch.by.process() && fetch.at <= end.at
+        });
+        !commit.has_generation && (has_other_reader || self.has_other_owner(batch, end.at))
     }
 
     /// Returns whether another instance had joined the group while that of a batch still ran.
@@ -208,7 +230,8 @@ impl<'a> Evidence<'a> {
     /// Explains too many rows in a sink, whose writes are not visible.
     fn explain_second_row(&self, trace: &Trace) -> Option<Explanation> {
         let last = trace.fetches.last()?;
-        let same: Vec<&Fetch> = trace.fetches.iter().filter(|it| it.topic == last.topic).collect();
+        let same: Vec<&Fetch> =
+            trace.fetches.iter().filter(|fetch| fetch.topic == last.topic).collect();
         if same.len() < 2 {
             return None;
         }
@@ -217,7 +240,8 @@ impl<'a> Evidence<'a> {
             let mut faults = self.faults(Some(&fetch.by));
             faults.any(|(at, fault)| fault.action.is_pause() && at <= fetch.at)
         });
-        let is_opaque = self.history.batches.iter().any(|it| it.by == last.by && !it.has_tokens);
+        let is_opaque =
+            self.history.batches.iter().any(|batch| batch.by == last.by && !batch.has_tokens);
         match zombie {
             Some(fetch) => explained(Cause::Zombie, &fetch.by),
             None if is_opaque => explained(Cause::Reprocessing, &last.by),

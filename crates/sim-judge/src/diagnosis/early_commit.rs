@@ -14,22 +14,22 @@ use crate::history::{Batch, Commit, CommitIndex, History, Partition};
 const MAX_BUFFERED_BATCHES: usize = 2;
 
 /// An attempt to write the output of an input.
-struct Attempt {
+struct WriteAttempt {
     sent: Instant,
     acknowledged: Option<Instant>,
 }
 
-fn attempts(history: &History, input: usize, step: &Step<'_>) -> Vec<Attempt> {
+fn attempts(history: &History, input: usize, step: &Step<'_>) -> Vec<WriteAttempt> {
     match step.write {
         Write::Record(topic) => history
             .batches_of(input)
             .filter(|batch| batch.to.topic == *topic && batch.by.process() == step.process)
-            .map(|batch| Attempt { sent: batch.at, acknowledged: batch.acknowledged() })
+            .map(|batch| WriteAttempt { sent: batch.at, acknowledged: batch.acknowledged() })
             .collect(),
         Write::Call(_) => history
             .calls_of(input)
             .filter(|call| step.is_attempted_by(call))
-            .map(|call| Attempt { sent: call.at, acknowledged: call.committed })
+            .map(|call| WriteAttempt { sent: call.at, acknowledged: call.committed })
             .collect(),
     }
 }
@@ -49,7 +49,7 @@ fn positions<'h>(history: &'h History, step: &Step<'_>) -> BTreeMap<(&'h Partiti
 
 /// Returns whether a step began a write before that for the previous record had its response.
 fn has_overlapping_writes(history: &History, step: &Step<'_>) -> bool {
-    let mut previous: BTreeMap<&Partition, Attempt> = BTreeMap::new();
+    let mut previous: BTreeMap<&Partition, WriteAttempt> = BTreeMap::new();
     positions(history, step).into_iter().any(|((partition, _), input)| {
         let Some(attempt) = attempts(history, input, step).into_iter().next() else { return false };
         let sent = attempt.sent;

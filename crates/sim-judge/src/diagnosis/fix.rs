@@ -44,7 +44,7 @@ const STALE_LEADER: &str =
     "after NOT_LEADER_OR_FOLLOWER, refresh the metadata and fetch from the new leader";
 
 /// The setting of a product that removes some causes of missing or repeated records in a topic.
-struct Setting {
+struct ProductSetting {
     product: Product,
     causes: &'static [Cause],
     /// Whether it is for a product that already uses transactions.
@@ -52,8 +52,8 @@ struct Setting {
     text: &'static str,
 }
 
-const SETTINGS: &[Setting] = &[
-    Setting {
+const SETTINGS: &[ProductSetting] = &[
+    ProductSetting {
         product: Product::Flink,
         causes: &[
             Cause::CommitBeforeAck,
@@ -68,14 +68,14 @@ const SETTINGS: &[Setting] = &[
         text: "give the KafkaSink DeliveryGuarantee.AT_LEAST_ONCE (sink.delivery-guarantee in \
                SQL), so that each checkpoint waits for the output; this needs checkpointing",
     },
-    Setting {
+    ProductSetting {
         product: Product::Flink,
         causes: &[Cause::Reprocessing, Cause::Zombie, Cause::Resend],
         with_transactions: false,
         text: "give the KafkaSink DeliveryGuarantee.EXACTLY_ONCE (sink.delivery-guarantee in \
                SQL), or let the readers deduplicate",
     },
-    Setting {
+    ProductSetting {
         product: Product::Flink,
         causes: &[
             Cause::CommitOutsideTransaction,
@@ -86,32 +86,32 @@ const SETTINGS: &[Setting] = &[
         text: "the job must restart from its latest checkpoint (execution.state-recovery.path), \
                and before the sink's transaction.timeout.ms has passed",
     },
-    Setting {
+    ProductSetting {
         product: Product::ConnectSource,
         causes: &[Cause::FailedSendDropped, Cause::IgnoredSendError, Cause::RetriesExhausted],
         with_transactions: false,
         text: "set errors.tolerance=none for the connector",
     },
-    Setting {
+    ProductSetting {
         product: Product::ConnectSource,
         causes: &[Cause::Acks],
         with_transactions: false,
         text: "set producer.override.acks=all for the connector",
     },
-    Setting {
+    ProductSetting {
         product: Product::ConnectSource,
         causes: &[Cause::RetryWithoutIdempotence],
         with_transactions: false,
         text: "set producer.override.enable.idempotence=true for the connector",
     },
-    Setting {
+    ProductSetting {
         product: Product::ConnectSource,
         causes: &[Cause::Reprocessing, Cause::ResendAfterRestart],
         with_transactions: false,
         text: "set exactly.once.source.support=enabled on distributed workers if the connector \
                supports it, or let the readers deduplicate",
     },
-    Setting {
+    ProductSetting {
         product: Product::SyslogNg,
         causes: &[Cause::DoneBeforeAck, Cause::FailedSendDropped],
         with_transactions: false,
@@ -336,7 +336,12 @@ impl Evidence<'_> {
         topics.any(|topic| self.history.is_read(topic))
     }
 
-    fn setting(&self, product: Product, process: &str, cause: Cause) -> Option<&'static Setting> {
+    fn setting(
+        &self,
+        product: Product,
+        process: &str,
+        cause: Cause,
+    ) -> Option<&'static ProductSetting> {
         let normal = &self.baseline.history;
         let mut problems = self.judgment.problems.iter();
         let affects_topic = normal.has_sent(process, Api::Produce)

@@ -98,7 +98,9 @@ const ISSUES: &[KnownIssue] = &[
 impl KnownIssue {
     /// An issue of a framework comes before one of its client.
     pub fn find(software: Software, cause: Cause) -> Option<KnownIssue> {
-        let find = |software| ISSUES.iter().find(|it| it.software == software && it.cause == cause);
+        let find = |software| {
+            ISSUES.iter().find(|issue| issue.software == software && issue.cause == cause)
+        };
         find(software).or_else(|| find(software.client())).copied()
     }
 
@@ -138,7 +140,8 @@ mod tests {
 
     #[test]
     fn both_the_software_and_the_cause_must_match() {
-        let version = |software, cause| KnownIssue::find(software, cause).map(|it| it.version);
+        let version =
+            |software, cause| KnownIssue::find(software, cause).map(|issue| issue.version);
         assert_eq!(version(Software::Quix, Cause::BatchNotRetried), Some("2.16.0"));
         assert_eq!(version(Software::Sarama, Cause::BatchNotRetried), None);
         assert_eq!(version(Software::Aiokafka, Cause::IgnoredSendError), None);

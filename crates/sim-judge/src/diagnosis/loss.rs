@@ -32,6 +32,12 @@ pub(super) struct Loss<'a> {
     pub step: Option<Step<'a>>,
 }
 
+impl Loss<'_> {
+    fn has_failed_repeatedly(&self) -> bool {
+        self.attempts.iter().filter(|batch| batch.failure().is_some()).count() > 1
+    }
+}
+
 impl<'a> Evidence<'a> {
     /// Returns whether the application had an input during an outage of the schema registry.
     pub(super) fn during_registry_outage(&self, input: usize) -> bool {
@@ -74,7 +80,8 @@ impl<'a> Evidence<'a> {
                 && history.logged(batch) != Logged::Readable
         });
         let fetches = trace.fetches.iter();
-        let fetches = fetches.filter(|it| is_same_process(&it.by) && it.topic == commit.of.topic);
+        let fetches =
+            fetches.filter(|fetch| is_same_process(&fetch.by) && fetch.topic == commit.of.topic);
         Some(Loss {
             input,
             commit,
@@ -105,17 +112,8 @@ impl<'a> Evidence<'a> {
         // A row that was in the sink and vanished was not lost on its way there.
         if step.is_none() && trace.has_deleted_row(&destination) {
             return None;
-        } else if let Some(loss) = self.loss(input, step)
-            && let found @ Some(_) = self.explain_drop_with_bad_record(&loss)
-        {
-            return found;
-        } else if let found @ Some(_) =
-            step.and_then(|step| self.explain_loss_in_relay(input, step))
-        {
-            return found;
-        } else if !self.history.calls.is_empty()
-            && let found @ Some(_) = self.explain_loss_by_calls(input, &destination, step)
-        {
+        }
+        if let found @ Some(_) = self.explain_specific_loss(input, &destination, step) {
             return found;
         }
         // The same goes for a committed row that no read has seen.
@@ -133,6 +131,24 @@ impl<'a> Evidence<'a> {
             return if commits { None } else { self.explain_loss_without_commit(input, step) };
         };
         self.explain_committed_loss(problem, loss)
+    }
+
+    /// Explains a loss by a bad record, a relay or a call. The offsets alone would make each of
+    /// them look like an early commit.
+    fn explain_specific_loss(
+        &self,
+        input: usize,
+        destination: &Destination,
+        step: Option<Step<'a>>,
+    ) -> Option<Explanation> {
+        let found = self
+            .loss(input, step)
+            .and_then(|loss| self.explain_drop_with_bad_record(&loss))
+            .or_else(|| self.explain_loss_in_relay(input, step?));
+        if self.history.calls.is_empty() {
+            return found;
+        }
+        found.or_else(|| self.explain_loss_by_calls(input, destination, step))
     }
 
     fn explain_committed_loss(&self, problem: &Problem, mut loss: Loss<'a>) -> Option<Explanation> {
@@ -264,80 +280,122 @@ impl<'a> Evidence<'a> {
             .map(|batch| batch.content)
             .collect();
         let mut batches = history.batches.iter();
-        let first = batches.find(|it| {
-            it.by == loss.commit.by
-                && it.at >= fetched
-                && !it.has_tokens
-                && it.failure().is_some()
-                && !written.contains(&it.content)
+        let first = batches.find(|batch| {
+            batch.by == loss.commit.by
+                && batch.at >= fetched
+                && !batch.has_tokens
+                && batch.failure().is_some()
+                && !written.contains(&batch.content)
         })?;
         // Without a stop, nothing else can have kept the output from being written.
         self.stopped(&loss.commit.by).is_none().then_some(first)
     }
 
     fn explain_failed_write(&self, loss: &Loss<'a>, last: &'a Batch) -> Option<Explanation> {
-        let (history, commit) = (self.history, loss.commit);
-        let is_discarded = last.acknowledged().is_some() && history.logged(last) == Logged::Absent;
-        let mut same_sequence = self.same_sequence(last);
-        let is_exhausted = loss.attempts.iter().filter(|it| it.failure().is_some()).count() > 1;
-        let cause = if is_discarded
-            && same_sequence.any(|it| it.at < last.at && it.result == Some(ErrorCode::None))
-        {
+        let commit = loss.commit;
+        // Defects and settings of the client come first. They lose a record however the
+        // application handles errors, so advice on that would not help.
+        let cause = if self.is_taken_for_retry(last) {
             Cause::SequenceReused
         } else if self.is_overtaken(last) {
             Cause::BatchNotRetried
         } else if last.transactional_id.is_some() {
-            let is_committed = history.end_of(last).is_some_and(|end| end.is_commit);
-            let was_refetched = loss.fetches.iter().filter(|it| it.by == commit.by).count() > 1;
-            match (is_committed, &commit.transactional_id) {
-                (true, _) if last.failure().is_some() => Cause::CommitAfterFailedSend,
-                (true, _) => return None,
-                (false, _) if is_exhausted && was_refetched => Cause::RetriesExhausted,
-                (false, None) => Cause::CommitOutsideTransaction,
-                (false, Some(_)) if !was_refetched => Cause::AbortWithoutRewind,
-                (false, Some(_)) => return None,
-            }
-        } else if last.acks == Acks::None || (last.acks == Acks::Leader && is_discarded) {
+            self.kind_of_loss_in_transaction(loss, last)?
+        } else if self.has_too_few_acks(last) {
             Cause::Acks
         } else if last.response.is_none()
             && self.has_stopped_waiting(loss)
             && !self.may_be_relayed(loss)
         {
-            if is_exhausted { Cause::RetriesExhausted } else { Cause::IgnoredSendTimeout }
-        } else if loss.attempts.len() == 1
-            && last.response.is_none_or(|reply| reply.error == ErrorCode::NotLeaderOrFollower)
-            && self.stopped(&commit.by).is_none()
-            && self.faults(None).any(|(_, fault)| fault.action.moves_leaders())
-        {
-            Cause::DroppedInFailover
-        } else if let Some(failure) = last.failure().filter(|failure| failure.at <= commit.at) {
-            let is_stopped = self.terminated(&commit.by).is_some()
-                || self.faults(Some(&commit.by)).any(|(_, fault)| fault.action.kills());
-            let has_moved_on = history.batches.iter().any(|later| {
-                (&later.by, &later.to) == (&last.by, &last.to)
-                    && later.at > failure.at
-                    && later.acknowledged().is_some()
-            });
-            if is_stopped
-                && !has_moved_on
-                && is_retriable(failure.error)
-                && !self.has_stopped_waiting(loss)
-            {
-                // The client may have been waiting for its next attempt.
-                Cause::CommitBeforeAck
-            } else if is_exhausted {
+            if loss.has_failed_repeatedly() {
                 Cause::RetriesExhausted
             } else {
-                Cause::IgnoredSendError
+                Cause::IgnoredSendTimeout
             }
+        } else if self.is_dropped_in_failover(loss, last) {
+            Cause::DroppedInFailover
+        } else if last.failure().is_some_and(|failure| failure.at <= commit.at) {
+            self.kind_of_commit_after_error(loss, last)
         } else if last.acknowledged().is_some_and(|at| at <= commit.at) || self.may_be_relayed(loss)
         {
+            // The commit may be correct, so the cause is unknown.
             return None;
         } else {
             let kind = loss.step.map(|step| self.kind_of_early_commit(loss.input, &step, commit));
             kind.unwrap_or(Cause::CommitBeforeAck)
         };
         explained(cause, &commit.by)
+    }
+
+    /// Returns whether a batch was acknowledged, and is not in the log.
+    fn is_discarded(&self, batch: &Batch) -> bool {
+        batch.acknowledged().is_some() && self.history.logged(batch) == Logged::Absent
+    }
+
+    /// Returns whether the broker discarded a batch because an earlier one had its sequence number.
+    fn is_taken_for_retry(&self, batch: &'a Batch) -> bool {
+        self.is_discarded(batch)
+            && self
+                .same_sequence(batch)
+                .any(|other| other.at < batch.at && other.result == Some(ErrorCode::None))
+    }
+
+    /// Returns whether the setting `acks` kept the producer from noticing the loss of a batch.
+    pub(super) fn has_too_few_acks(&self, batch: &Batch) -> bool {
+        batch.acks == Acks::None || (batch.acks == Acks::Leader && self.is_discarded(batch))
+    }
+
+    fn kind_of_loss_in_transaction(&self, loss: &Loss<'a>, last: &Batch) -> Option<Cause> {
+        let commit = loss.commit;
+        if self.history.end_of(last).is_some_and(|end| end.is_commit) {
+            return last.failure().map(|_| Cause::CommitAfterFailedSend);
+        }
+        // After an abort, the application must fetch the input again.
+        let was_refetched = loss.fetches.iter().filter(|fetch| fetch.by == commit.by).count() > 1;
+        if was_refetched && loss.has_failed_repeatedly() {
+            Some(Cause::RetriesExhausted)
+        } else if commit.transactional_id.is_none() {
+            Some(Cause::CommitOutsideTransaction)
+        } else {
+            (!was_refetched).then_some(Cause::AbortWithoutRewind)
+        }
+    }
+
+    /// Returns whether a running client never retried a batch after a leader had moved.
+    fn is_dropped_in_failover(&self, loss: &Loss<'a>, last: &Batch) -> bool {
+        loss.attempts.len() == 1
+            && last.response.is_none_or(|reply| reply.error == ErrorCode::NotLeaderOrFollower)
+            && self.stopped(&loss.commit.by).is_none()
+            && self.faults(None).any(|(_, fault)| fault.action.moves_leaders())
+    }
+
+    fn kind_of_commit_after_error(&self, loss: &Loss<'a>, last: &Batch) -> Cause {
+        if self.was_stopped_before_retry(loss, last) {
+            // The client had not reported the error, so the application cannot have ignored it.
+            Cause::CommitBeforeAck
+        } else if loss.has_failed_repeatedly() {
+            Cause::RetriesExhausted
+        } else {
+            Cause::IgnoredSendError
+        }
+    }
+
+    /// Returns whether the client may have been waiting for its next attempt when it was stopped.
+    fn was_stopped_before_retry(&self, loss: &Loss<'a>, last: &Batch) -> bool {
+        let Some(failure) = last.failure() else { return false };
+        let committer = &loss.commit.by;
+        let is_stopped = self.terminated(committer).is_some()
+            || self.faults(Some(committer)).any(|(_, fault)| fault.action.kills());
+        let has_moved_on = self.history.batches.iter().any(|later| {
+            later.by == last.by
+                && later.to == last.to
+                && later.at > failure.at
+                && later.acknowledged().is_some()
+        });
+        is_stopped
+            && !has_moved_on
+            && is_retriable(failure.error)
+            && !self.has_stopped_waiting(loss)
     }
 
     /// Returns whether an idempotent producer dropped a batch after an error that it must retry,
@@ -347,15 +405,18 @@ impl<'a> Evidence<'a> {
             return false;
         };
         // The error is the only one, so the client has not run out of retries.
-        let is_only = self.history.batches.iter().filter(|it| it.id == batch.id).count() == 1;
-        let mut later =
-            self.history.batches.iter().filter(|it| it.to == batch.to && it.at <= failure.at);
+        let is_only = self.history.batches.iter().filter(|other| other.id == batch.id).count() == 1;
+        let mut later = self
+            .history
+            .batches
+            .iter()
+            .filter(|other| other.to == batch.to && other.at <= failure.at);
         is_retriable(failure.error)
             && is_only
             && later.any(|other| {
-                let follows = other.sequence.is_some_and(|it| {
-                    (it.producer, it.epoch) == (sequence.producer, sequence.epoch)
-                        && it.first > sequence.first
+                let follows = other.sequence.is_some_and(|next| {
+                    (next.producer, next.epoch) == (sequence.producer, sequence.epoch)
+                        && next.first > sequence.first
                 });
                 follows && other.acknowledged().is_some()
             })
@@ -413,8 +474,9 @@ impl<'a> Evidence<'a> {
             matches!(kind, EventKind::Error(_, InvalidProducerEpoch | ProducerFenced))
         };
         let Some(fenced) = events.find(|event| is_fencing(&event.kind)) else { return false };
-        let next = self.history.commits.iter().find(|it| it.of == commit.of && it.at > fenced.at);
-        commit.transactional_id.is_some() && next.is_some_and(|it| it.at == commit.at)
+        let next =
+            self.history.commits.iter().find(|next| next.of == commit.of && next.at > fenced.at);
+        commit.transactional_id.is_some() && next.is_some_and(|next| next.at == commit.at)
     }
 
     /// Returns whether an instance that was never stopped also lost inputs without sending them.

@@ -193,7 +193,7 @@ fn explained_with(
 
 /// The part of a violation that the report follows.
 #[derive(Default)]
-struct Example<'a> {
+struct ReportedProblem<'a> {
     problem: Option<&'a Problem>,
     change: Option<&'a Change>,
     explanation: Option<Explanation>,
@@ -216,16 +216,17 @@ pub fn diagnose(
     violation: Violation,
 ) -> Diagnosis {
     let evidence = Evidence { baseline, history, judgment, locks: &Locks::of(&baseline.history) };
-    let Example { problem, change, explanation } = evidence.example(violation);
-    let process = explanation.as_ref().map(|it| it.instance.process());
-    let signature = process.and_then(|it| history.signatures.get(it)).cloned().unwrap_or_default();
+    let ReportedProblem { problem, change, explanation } = evidence.example(violation);
+    let process = explanation.as_ref().map(|explanation| explanation.instance.process());
+    let signature =
+        process.and_then(|process| history.signatures.get(process)).cloned().unwrap_or_default();
     let software = recognize(&signature);
-    let cause = explanation.as_ref().map_or(Cause::Unknown, |it| it.cause);
+    let cause = explanation.as_ref().map_or(Cause::Unknown, |explanation| explanation.cause);
     // A repeated input would mislead if a total is wrong for another reason.
     let follows_input =
         change.is_none() || matches!(cause, Cause::StateUpdatedTwice | Cause::NonIdempotentWrite);
-    let input = problem.map(|it| it.input).or(change.and_then(|it| it.input));
-    let input = input.or(explanation.as_ref().and_then(|it| it.input));
+    let input = problem.map(|problem| problem.input).or(change.and_then(|change| change.input));
+    let input = input.or(explanation.as_ref().and_then(|explanation| explanation.input));
     let input = input.or_else(|| evidence.input_for_check().filter(|_| follows_input));
     let table = change.and_then(|change| change.destination.table());
     let general_cause = explanation.as_ref().and_then(|explanation| explanation.general_cause);
@@ -356,20 +357,22 @@ impl<'a> Evidence<'a> {
             .filter(|_| problem.kind == Kind::Lost)
     }
 
-    fn example(&self, violation: Violation) -> Example<'a> {
+    fn example(&self, violation: Violation) -> ReportedProblem<'a> {
         match violation {
             // The number of writes says nothing if the application also had other records.
-            Violation::Check if !self.history.extra_records.is_empty() => Example::default(),
-            Violation::Check => Example {
+            Violation::Check if !self.history.extra_records.is_empty() => {
+                ReportedProblem::default()
+            }
+            Violation::Check => ReportedProblem {
                 explanation: self.explain_table(None).or_else(|| self.explain_check()),
-                ..Example::default()
+                ..ReportedProblem::default()
             },
             Violation::Claim(Kind::Changed) => {
                 let limit =
                     if self.history.tables.is_empty() { self.max_examined() } else { MAX_ROWS };
                 let mut changes = self.judgment.changes.iter().take(limit);
                 let change = changes.find(|change| self.explain_change(change).is_some());
-                Example {
+                ReportedProblem {
                     problem: None,
                     change: change.or(self.judgment.changes.first()),
                     explanation: change.and_then(|change| self.explain_change(change)),
@@ -381,7 +384,7 @@ impl<'a> Evidence<'a> {
 
     /// Returns the first affected input whose cause is known, or else the first. Later inputs often
     /// suffer from what happened to an earlier one.
-    fn explain(&self, kind: Kind) -> Example<'a> {
+    fn explain(&self, kind: Kind) -> ReportedProblem<'a> {
         let mut problems = Vec::from_iter(self.judgment.of(kind));
         if kind == Kind::Duplicated && self.judgment.has_aborted_output {
             problems.retain(|problem| self.history.is_aborted(problem.input));
@@ -410,15 +413,19 @@ impl<'a> Evidence<'a> {
                 && let Some(later) = self.explain_loss(last)
                 && later.cause == Cause::CommitBeforeProcessing
             {
-                return Example { problem: Some(last), change: None, explanation: Some(later) };
+                return ReportedProblem {
+                    problem: Some(last),
+                    change: None,
+                    explanation: Some(later),
+                };
             }
-            return Example {
+            return ReportedProblem {
                 problem: Some(problem),
                 change: None,
                 explanation: Some(explanation),
             };
         }
-        Example { problem: first, ..Example::default() }
+        ReportedProblem { problem: first, ..ReportedProblem::default() }
     }
 
     /// Returns the line that follows the result of a lost input in a pipeline.
@@ -485,7 +492,7 @@ impl<'a> Evidence<'a> {
     fn faults(&self, instance: Option<&'a str>) -> impl Iterator<Item = (Instant, &'a Fault)> {
         self.history.events.iter().filter_map(move |event| {
             let fault = event.disruption()?;
-            instance.is_none_or(|it| *event.instance == *it).then_some((event.at, fault))
+            instance.is_none_or(|name| *event.instance == *name).then_some((event.at, fault))
         })
     }
 

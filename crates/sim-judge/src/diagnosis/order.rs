@@ -68,7 +68,7 @@ impl Evidence<'_> {
         let history = self.history;
         let input = problem.input;
         let Destination::Topic(topic) = &problem.destination else { return None };
-        let attempts = |input| history.batches_of(input).filter(|it| it.to.topic == *topic);
+        let attempts = |input| history.batches_of(input).filter(|batch| batch.to.topic == *topic);
         let trace = &history.inputs[input];
         let late = self.written_batch(input, topic)?;
         if self.split_key(problem).is_some() {
@@ -82,12 +82,13 @@ impl Evidence<'_> {
             && first.by == late.by
             && first.at <= early.at
             && first.response.is_none_or(|reply| reply.at >= early.at);
-        let is_redelivered = trace.fetches.iter().any(|it| first.at < it.at && it.at <= late.at);
+        let is_redelivered =
+            trace.fetches.iter().any(|fetch| first.at < fetch.at && fetch.at <= late.at);
         let is_overtaken =
             first.failure().is_some() && first.by == early.by && first.at <= early.at;
         // A client without idempotence may put a record into another batch when it retries.
-        let is_retry =
-            first.id == late.id || first.failure().is_some_and(|it| is_retriable(it.error));
+        let is_retry = first.id == late.id
+            || first.failure().is_some_and(|failure| is_retriable(failure.error));
         let cause = if is_overtaken && is_redelivered {
             Cause::FailedSendOvertaken
         } else if is_pipelined {

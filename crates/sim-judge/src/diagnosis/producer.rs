@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 use seedlog::message::Api;
-use seedlog::message::produce::Acks;
+use seedlog::time::Instant;
 
 use super::loss::is_retriable;
-use super::step::{Origin, Step};
+use super::step::{InputOrigin, Step};
 use super::{Cause, Evidence, Explanation, explained};
 use crate::claim::Kind;
 use crate::event::Instance;
-use crate::history::{Batch, Logged, Submission};
+use crate::history::{Batch, Submission};
 use crate::verdict::Delivery;
 
 /// Clients wait about a second at most between two attempts to send a batch.
@@ -40,9 +40,12 @@ impl Evidence<'_> {
         };
         let mut attempts = history.batches_of(input);
         let attempt = attempts.rfind(|batch| topic == Some(&batch.to.topic));
-        let by = attempt.map(|it| &it.by).or(fetch.map(|it| &it.by)).or(responder.map(|it| it.1));
+        let by = attempt
+            .map(|batch| &batch.by)
+            .or(fetch.map(|fetch| &fetch.by))
+            .or(responder.map(|(_, instance)| instance));
         let is_interrupted = by.is_none_or(|by| self.was_interrupted(by));
-        let has_failed = attempt.is_some_and(|it| it.failure().is_some());
+        let has_failed = attempt.is_some_and(|batch| batch.failure().is_some());
         if is_interrupted
             && !has_failed
             && let Some(explanation) = self.explain_start_at_end(input)
@@ -59,24 +62,34 @@ impl Evidence<'_> {
             let is_cut_short = is_interrupted && !self.has_sent_repetition(input, by);
             return if is_cut_short && is_direct { explained(too_early, by) } else { None };
         };
-        let is_discarded =
-            attempt.acknowledged().is_some() && history.logged(attempt) == Logged::Absent;
-        let cause = if attempt.acks == Acks::None || (attempt.acks == Acks::Leader && is_discarded)
-        {
+        self.explain_last_attempt(attempt, responder.map(|(at, _)| at), too_early)
+    }
+
+    /// Explains why the last batch with an output did not reach the log. `responded` is when the
+    /// application accepted the input. `too_early` is the cause if the send was only interrupted.
+    fn explain_last_attempt(
+        &self,
+        attempt: &Batch,
+        responded: Option<Instant>,
+        too_early: Cause,
+    ) -> Option<Explanation> {
+        let by = &attempt.by;
+        // Defects and settings of the client come first, because the application sees no error.
+        let cause = if self.has_too_few_acks(attempt) {
             Cause::Acks
         } else if attempt.acknowledged().is_some() {
             self.same_sequence(attempt).next().map(|_| Cause::SequenceReused)?
         } else if self.is_overtaken(attempt) {
             Cause::BatchNotRetried
-        } else if responder.is_some_and(|(at, _)| attempt.response.is_none_or(|it| at < it.at)) {
+        } else if responded.is_some_and(|at| attempt.response.is_none_or(|reply| at < reply.at)) {
             Cause::ResponseBeforeAck
         } else if self.was_retrying_at_shutdown(attempt) {
             let general = Explanation::new(Cause::FailedSendDropped, by);
             return Some(general.narrowed_to(explained(Cause::NoFlushAtShutdown, by)));
-        } else if has_failed {
+        } else if attempt.failure().is_some() {
             Cause::FailedSendDropped
         } else {
-            is_interrupted.then_some(too_early)?
+            self.was_interrupted(by).then_some(too_early)?
         };
         explained(cause, by)
     }
@@ -111,7 +124,7 @@ impl Evidence<'_> {
         })?;
         let mut later = (input..history.inputs.len()).flat_map(|later| history.batches_of(later));
         let is_explained = step.output_topic().is_some()
-            && step.origin == Origin::Other
+            && step.origin == InputOrigin::Other
             && written <= self.terminated(&stop.instance)?
             && self.judgment.of(Kind::Lost).all(|loss| loss.at <= stop.at)
             && !later.any(|batch| batch.by == stop.instance && batch.acknowledged().is_some());

@@ -27,38 +27,53 @@ pub fn product(process: &str, signature: Option<&Signature>) -> Option<Product> 
 
 /// Returns the framework of a process, or else its client.
 pub fn recognize(signature: &Signature) -> Software {
-    let is = |name: &str| signature.names.contains(name);
-    let has = |part: &str| signature.names.iter().any(|name| name.contains(part));
-    let uses = |library: &str| signature.libraries.contains_key(library);
-    let is_java = uses("apache-kafka-java");
-    let is_librdkafka = signature.is_librdkafka();
-    if is_java && (is("stream") || has("-StreamThread-")) {
-        Software::Streams
-    } else if is_java && has("connector-consumer-") {
-        Software::Connect
+    // A framework also has the signature of the client that it uses.
+    framework(signature).unwrap_or_else(|| client(signature))
+}
+
+fn has_name_with(signature: &Signature, part: &str) -> bool {
+    signature.names.iter().any(|name| name.contains(part))
+}
+
+fn framework(signature: &Signature) -> Option<Software> {
+    let is_java = signature.libraries.contains_key("apache-kafka-java");
+    // Kafka Streams comes before Spring, because it can run in a Spring application.
+    if is_java && (signature.names.contains("stream") || has_name_with(signature, "-StreamThread-"))
+    {
+        Some(Software::Streams)
+    } else if is_java && has_name_with(signature, "connector-consumer-") {
+        Some(Software::Connect)
     } else if is_java && signature.logs_like_spring {
-        Software::Spring
+        Some(Software::Spring)
     } else if is_java && signature.logs_like_reactor {
-        Software::Reactor
-    } else if is("watermill") {
-        Software::Watermill
-    } else if is("faust") || has("faust-") {
-        Software::Faust
+        Some(Software::Reactor)
+    } else if signature.names.contains("watermill") {
+        Some(Software::Watermill)
+    } else if signature.names.contains("faust") || has_name_with(signature, "faust-") {
+        Some(Software::Faust)
     } else if signature.logs_like_quix {
-        Software::Quix
-    } else if is_librdkafka && signature.runs_bytewax {
-        Software::Bytewax
-    } else if is_librdkafka {
+        Some(Software::Quix)
+    } else if signature.is_librdkafka() && signature.runs_bytewax {
+        Some(Software::Bytewax)
+    } else {
+        None
+    }
+}
+
+fn client(signature: &Signature) -> Software {
+    if signature.is_librdkafka() {
         Software::Librdkafka
-    } else if has("github.com/segmentio/kafka-go") {
+    } else if has_name_with(signature, "github.com/segmentio/kafka-go") {
         Software::KafkaGo
-    } else if uses("sarama") || is("sarama") {
+    } else if signature.libraries.contains_key("sarama") || signature.names.contains("sarama") {
         Software::Sarama
-    } else if uses("kgo") {
+    } else if signature.libraries.contains_key("kgo") {
         Software::FranzGo
-    } else if is("kafkajs") || is("RoundRobinAssigner") {
+    } else if signature.names.contains("kafkajs") || signature.names.contains("RoundRobinAssigner")
+    {
         Software::KafkaJs
-    } else if uses("aiokafka") || has("aiokafka-") {
+    } else if signature.libraries.contains_key("aiokafka") || has_name_with(signature, "aiokafka-")
+    {
         Software::Aiokafka
     } else {
         Software::Other

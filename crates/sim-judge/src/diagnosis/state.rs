@@ -42,7 +42,7 @@ impl<'a> Evidence<'a> {
                 None
             };
         }
-        let successor = self.successor(0, None).filter(|it| it.at <= change.at)?;
+        let successor = self.successor(0, None).filter(|next| next.at <= change.at)?;
         // A final result that was never written says nothing about the state.
         let has_written = self.history.batches.iter().any(|batch| {
             batch.by == successor.by
@@ -63,7 +63,7 @@ impl<'a> Evidence<'a> {
                     **partition == trace.partition
                         && **by != fetch.by
                         && by.process() == fetch.by.process()
-                        && of.is_none_or(|it| it == *by)
+                        && of.is_none_or(|instance| instance == *by)
                 };
                 if earlier.iter().any(is_replaced) {
                     return Some(fetch);
@@ -82,6 +82,8 @@ impl<'a> Evidence<'a> {
         let normal = self.baseline.history.clients.iter();
         let normal = normal.filter(|(name, _)| name.process() == fetch.by.process());
         let mut tables = normal.flat_map(|(_, client)| client.loaded.keys());
-        tables.find(|topic| loaded.get(*topic).is_none_or(|at| *at > fetch.at)).map(|it| &**it)
+        tables
+            .find(|topic| loaded.get(*topic).is_none_or(|at| *at > fetch.at))
+            .map(|topic| &**topic)
     }
 }

@@ -14,7 +14,7 @@ use crate::verdict::missing;
 
 /// Where a process gets an input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Origin<'a> {
+pub enum InputOrigin<'a> {
     Topic(&'a TopicName),
     /// A statement that finds work in a table, such as an outbox.
     Poll(&'a Operation),
@@ -34,7 +34,7 @@ pub enum Write<'a> {
 #[derive(Clone, Copy, Debug)]
 pub struct Step<'a> {
     pub process: &'a str,
-    pub origin: Origin<'a>,
+    pub origin: InputOrigin<'a>,
     pub write: Write<'a>,
     at: Instant,
 }
@@ -54,16 +54,16 @@ impl<'a> Step<'a> {
             call.by == *instance && (since..at).contains(&call.at) && is_poll(history, call, input)
         });
         let origin = match (poll, fetch) {
-            (Some(poll), _) if poll.replication.is_some() => Origin::Stream(&poll.operation),
-            (Some(poll), _) => Origin::Poll(&poll.operation),
-            (None, Some(fetch)) => Origin::Topic(&fetch.topic),
-            (None, None) => Origin::Other,
+            (Some(poll), _) if poll.replication.is_some() => InputOrigin::Stream(&poll.operation),
+            (Some(poll), _) => InputOrigin::Poll(&poll.operation),
+            (None, Some(fetch)) => InputOrigin::Topic(&fetch.topic),
+            (None, None) => InputOrigin::Other,
         };
         Step { process: instance.process(), origin, write, at }
     }
 
     pub const fn input_topic(&self) -> Option<&'a TopicName> {
-        if let Origin::Topic(topic) = self.origin { Some(topic) } else { None }
+        if let InputOrigin::Topic(topic) = self.origin { Some(topic) } else { None }
     }
 
     pub const fn output_topic(&self) -> Option<&'a TopicName> {
@@ -76,7 +76,7 @@ impl<'a> Step<'a> {
 
     /// Returns whether it takes its work from a table, so that no offset or response confirms it.
     pub const fn is_relay(&self) -> bool {
-        matches!(self.origin, Origin::Poll(_) | Origin::Stream(_))
+        matches!(self.origin, InputOrigin::Poll(_) | InputOrigin::Stream(_))
     }
 
     pub fn is_attempted_by(&self, call: &Call) -> bool {
@@ -98,14 +98,14 @@ impl<'a> Step<'a> {
     /// Returns whether it writes what a later step reads.
     fn feeds(&self, later: &Step<'_>) -> bool {
         let is_origin = match later.origin {
-            Origin::Topic(topic) => self.output_topic() == Some(topic),
-            Origin::Poll(poll) => self.operation().is_some_and(|operation| {
+            InputOrigin::Topic(topic) => self.output_topic() == Some(topic),
+            InputOrigin::Poll(poll) => self.operation().is_some_and(|operation| {
                 operation.access == Access::Insert && operation.has_same_object(poll)
             }),
-            Origin::Stream(read) => self.operation().is_some_and(|write| {
+            InputOrigin::Stream(read) => self.operation().is_some_and(|write| {
                 write.dependency == read.dependency && write.access != Access::Delete
             }),
-            Origin::Other => false,
+            InputOrigin::Other => false,
         };
         is_origin && self.at < later.at
     }
@@ -123,10 +123,10 @@ impl<'a> Step<'a> {
 
     pub fn describe(&self, input: usize) -> String {
         let origin = match self.origin {
-            Origin::Topic(topic) => format!("reads topic {topic} and "),
-            Origin::Poll(poll) => format!("reads {} and ", TableName::parse(&poll.object)),
-            Origin::Stream(read) => format!("reads the changes of {} and ", read.dependency),
-            Origin::Other => String::new(),
+            InputOrigin::Topic(topic) => format!("reads topic {topic} and "),
+            InputOrigin::Poll(poll) => format!("reads {} and ", TableName::parse(&poll.object)),
+            InputOrigin::Stream(read) => format!("reads the changes of {} and ", read.dependency),
+            InputOrigin::Other => String::new(),
         };
         let write = match self.write {
             Write::Record(topic) => format!("writes to topic {topic}"),

@@ -251,7 +251,7 @@ pub fn change(change: &Change, timeline: &[Fact]) -> Fact {
         (None, Some(row)) => format!("the {row} with {key}"),
         (None, None) => format!("the last output for {key}"),
     };
-    let [found, expected] = [found, expected].map(|it| it.as_deref().unwrap_or("missing"));
+    let [found, expected] = [found, expected].map(|value| value.as_deref().unwrap_or("missing"));
     let name = field_name(path);
     let text = format!(
         "in {output} in {destination}, {name} is {found}; without faults, it is {expected}"
@@ -396,15 +396,15 @@ fn fetches(trace: &Trace, input: usize) -> Vec<Fact> {
     let mut facts = Vec::new();
     for (index, fetch) in trace.fetches.iter().enumerate() {
         let by = &fetch.by;
-        let record = trace.records.iter().find(|it| it.partition.topic == fetch.topic);
-        let location = record.map_or(fetch.topic.to_string(), |it| {
-            format!("{} at offset {}", it.partition, it.offset)
+        let record = trace.records.iter().find(|record| record.partition.topic == fetch.topic);
+        let location = record.map_or(fetch.topic.to_string(), |record| {
+            format!("{} at offset {}", record.partition, record.offset)
         });
         let text = match index {
             0 => format!("{by} fetched input {} from {location}", token(input)),
-            _ if trace.fetches[..index]
-                .iter()
-                .any(|it| it.topic == fetch.topic && it.by.process() == by.process()) =>
+            _ if trace.fetches[..index].iter().any(|earlier| {
+                earlier.topic == fetch.topic && earlier.by.process() == by.process()
+            }) =>
             {
                 format!("{by} fetched it again from {}", fetch.topic)
             }
@@ -464,13 +464,15 @@ fn send(history: &History, input: usize, batch: &Batch) -> Fact {
 /// that had fetched it.
 fn commits(history: &History, trace: &Trace, record: &Record) -> Vec<Fact> {
     let has_fetched = |commit: &Commit| {
-        trace.fetches.iter().any(|it| it.by == commit.by && it.topic == commit.of.topic)
+        trace.fetches.iter().any(|fetch| fetch.by == commit.by && fetch.topic == commit.of.topic)
     };
     let mut shown = history.commits_past(record);
     let backward: Vec<&Commit> =
         shown.iter().filter_map(|commit| history.commit_back_to(record, &commit.group)).collect();
     let has_groups = shown.iter().any(|commit| commit.group != shown[0].group);
-    for commit in history.commits.iter().filter(|it| it.passes(record) && has_fetched(it)) {
+    for commit in
+        history.commits.iter().filter(|commit| commit.passes(record) && has_fetched(commit))
+    {
         if shown.iter().all(|earlier| earlier.by != commit.by) {
             shown.push(commit);
         }
@@ -509,7 +511,7 @@ fn checks(history: &History) -> Vec<Fact> {
     let fact =
         |at, text: &str, is_problem| Fact::about(at, &Destination::Sink, text.into(), is_problem);
     let mut facts =
-        Vec::from_iter(passed.map(|it| fact(it.ended, "the check still passed", false)));
+        Vec::from_iter(passed.map(|check| fact(check.ended, "the check still passed", false)));
     facts.push(fact(last.ended, "the check failed", true));
     facts
 }

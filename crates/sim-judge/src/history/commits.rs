@@ -42,8 +42,11 @@ impl History {
     /// not stable replace each other, so they count as one.
     pub fn committed(&self, partition: &Partition) -> Vec<Committed<'_>> {
         let mut highest = BTreeMap::new();
-        for (reader, offsets) in self.offsets.iter().filter(|it| it.0.topic == partition.topic) {
-            let is_stable = self.stable_groups.as_ref().is_none_or(|it| it.contains(&reader.group));
+        for (reader, offsets) in
+            self.offsets.iter().filter(|(reader, _)| reader.topic == partition.topic)
+        {
+            let is_stable =
+                self.stable_groups.as_ref().is_none_or(|groups| groups.contains(&reader.group));
             let key = (&*reader.process, is_stable.then_some(&reader.group));
             let offset = highest.entry(key).or_insert(0);
             *offset = offsets.get(&partition.index).copied().unwrap_or(0).max(*offset);
@@ -66,9 +69,10 @@ impl History {
     /// Returns the first commit of each process and group that passed a record, in order.
     pub fn commits_past(&self, record: &Record) -> Vec<&Commit> {
         let mut firsts: Vec<&Commit> = Vec::new();
-        for commit in self.commits.iter().filter(|it| it.passes(record)) {
-            let is_same =
-                |it: &&Commit| it.group == commit.group && it.by.process() == commit.by.process();
+        for commit in self.commits.iter().filter(|commit| commit.passes(record)) {
+            let is_same = |other: &&Commit| {
+                other.group == commit.group && other.by.process() == commit.by.process()
+            };
             if !firsts.iter().any(is_same) {
                 firsts.push(commit);
             }
@@ -78,14 +82,16 @@ impl History {
 
     /// Returns the first commit that passed a record.
     pub fn commit_past(&self, record: &Record) -> Option<&Commit> {
-        self.commits.iter().find(|it| it.passes(record))
+        self.commits.iter().find(|commit| commit.passes(record))
     }
 
     /// Returns whether a process has committed past one of some inputs, in any topic.
     pub fn has_committed(&self, process: &str, inputs: Range<usize>) -> bool {
         self.inputs[inputs].iter().flat_map(|trace| &trace.records).any(|record| {
             let committed = self.committed(&record.partition);
-            committed.iter().any(|it| it.process == process && it.offset > record.offset)
+            committed
+                .iter()
+                .any(|position| position.process == process && position.offset > record.offset)
         })
     }
 

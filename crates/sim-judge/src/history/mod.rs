@@ -552,7 +552,7 @@ impl Trace {
     /// Returns when each of its outputs in a destination was first seen.
     pub fn arrivals(&self, destination: &Destination) -> Vec<Instant> {
         match destination.topic() {
-            Some(topic) => self.outputs_in(topic).map(|it| it.at).collect(),
+            Some(topic) => self.outputs_in(topic).map(|record| record.at).collect(),
             None => self.rows.get(destination).map(|rows| rows.seen.clone()).unwrap_or_default(),
         }
     }
@@ -725,7 +725,7 @@ impl History {
             || self
                 .requests
                 .keys()
-                .any(|it| it.api == Api::Fetch && it.topic.as_ref() == Some(topic))
+                .any(|request| request.api == Api::Fetch && request.topic.as_ref() == Some(topic))
     }
 
     pub fn has_sent(&self, process: &str, api: Api) -> bool {
@@ -758,7 +758,7 @@ impl History {
         instance: &'a str,
         since: Instant,
     ) -> impl Iterator<Item = &'a Event> {
-        self.events.iter().filter(move |it| *it.instance == *instance && it.at >= since)
+        self.events.iter().filter(move |event| *event.instance == *instance && event.at >= since)
     }
 
     /// Returns how the latest check failed.

@@ -18,7 +18,7 @@ use std::net::SocketAddr;
 use self::extra::ExtraWrites;
 pub use self::gap::Gap;
 pub use self::scope::{Ignored, Scope};
-pub use self::survey::{Outputs, find_outputs};
+pub use self::survey::{CountedDestinations, find_outputs};
 use crate::history::{ConnectionAttempt, Destination, Name};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

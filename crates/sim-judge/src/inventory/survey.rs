@@ -23,7 +23,7 @@ const FAILURE_WORDS: &[&str] =
 const LOG_WORDS: &[&str] = &["alerts", "log", "logs", "metrics"];
 
 /// The destinations in which the outputs of each input are counted.
-pub struct Outputs {
+pub struct CountedDestinations {
     /// Those that all claims are about.
     pub judged: BTreeSet<Destination>,
     /// The other topics that the application writes and consumes. They may have duplicates.
@@ -31,7 +31,7 @@ pub struct Outputs {
 }
 
 /// Adds what two runs without faults have written to the outputs that the options name.
-pub fn find_outputs(runs: [&History; 2], count: usize, scope: &Scope) -> Outputs {
+pub fn find_outputs(runs: [&History; 2], count: usize, scope: &Scope) -> CountedDestinations {
     let mut judged: BTreeSet<Destination> = runs.into_iter().flat_map(roles::sinks).collect();
     judged.retain(|destination| !scope.waives_output(destination));
     judged.extend(scope.named.iter().cloned());
@@ -57,7 +57,7 @@ pub fn find_outputs(runs: [&History; 2], count: usize, scope: &Scope) -> Outputs
             judged.insert(destination);
         }
     }
-    Outputs { judged, steps }
+    CountedDestinations { judged, steps }
 }
 
 /// Returns whether the application takes work from a topic, and not only its own state.
@@ -233,7 +233,9 @@ impl<'a> Survey<'a> {
             let trace = &history.inputs[*input];
             !trace.arrivals(destination).is_empty()
                 && !history.is_disturbed(*input)
-                && missing(baseline, history, *input).iter().all(|it| trace.has_deleted_row(it))
+                && missing(baseline, history, *input)
+                    .iter()
+                    .all(|table| trace.has_deleted_row(table))
         };
         if 2 * (0..history.inputs.len()).filter(is_normal).count() > history.inputs.len() {
             Status::Unknown(Gap::Late)
@@ -379,7 +381,7 @@ impl<'a> Survey<'a> {
         }
         // A call that has no effect without faults would look like a filter.
         let mut ignored =
-            calls.iter().filter(|call| call.rows == Some(0)).flat_map(|it| &it.inputs);
+            calls.iter().filter(|call| call.rows == Some(0)).flat_map(|call| &call.inputs);
         if !self.is_trial
             && ignored.any(|input| !self.baseline.expected(*input).contains_key(&destination))
         {
@@ -387,8 +389,8 @@ impl<'a> Survey<'a> {
         }
         let others = calls.iter().filter(|call| call.inputs.is_empty() && call.has_effect());
         let others: Vec<Write<'_>> = others.map(|call| Write::of(call)).collect();
-        let is_checked =
-            self.scope.has_check() && self.scope.mocks.iter().any(|it| **it == *route.dependency);
+        let is_checked = self.scope.has_check()
+            && self.scope.mocks.iter().any(|mock| **mock == *route.dependency);
         match self.status_of(&destination, &others) {
             Some(Status::Unknown(_)) if is_checked => Some(Status::Judged(Method::Check)),
             None if !self.is_trial => {

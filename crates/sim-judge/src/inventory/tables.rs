@@ -96,7 +96,8 @@ impl Survey<'_> {
         {
             return Some(Status::Exempt(Exemption::Bookkeeping));
         }
-        let has_inputs = table.iter().flat_map(|it| &it.rows).any(|row| !row.inputs.is_empty());
+        let has_inputs =
+            table.iter().flat_map(|table| &table.rows).any(|row| !row.inputs.is_empty());
         let is_new = self.is_trial && self.normal_status(&destination).is_none();
         Some(match role {
             Some(Role::Transient) => Status::Exempt(Exemption::Transient),

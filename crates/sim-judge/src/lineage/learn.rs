@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use seedlog::time::Instant;
 
-use super::{Item, Links, Origin, Side, id, is_statement, linked_path};
+use super::{IdField, Item, Links, Side, id, is_statement, linked_path};
 use crate::call::Protocol;
 use crate::history::{Destination, Fields, History};
 
@@ -49,12 +49,12 @@ fn references(run: &History) -> References {
 }
 
 /// Returns whether no value of a field belongs to two inputs.
-fn is_unique(run: &History, origin: &Origin) -> bool {
+fn is_unique(run: &History, origin: &IdField) -> bool {
     run.lineage.ids.get(origin).is_some_and(|ids| ids.values().all(|bindings| bindings.len() == 1))
 }
 
 /// Returns whether a unique field is an ID, and not a running total or a time.
-fn is_id(run: &History, origin: &Origin) -> bool {
+fn is_id(run: &History, origin: &IdField) -> bool {
     let table = origin.destination.table().and_then(|name| run.table(name));
     table.is_some_and(|table| {
         table.key.contains(&origin.path) || table.generated.contains(&origin.path)
@@ -62,13 +62,13 @@ fn is_id(run: &History, origin: &Origin) -> bool {
         || run.lineage.ids[origin].keys().all(|id| id::is_random(id))
 }
 
-fn is_from_api(origin: &Origin) -> bool {
+fn is_from_api(origin: &IdField) -> bool {
     origin.side == Side::Response && !is_statement(&origin.destination)
 }
 
 /// Returns whether a route is below that of an origin, as `/payments/*/capture` is below
 /// `/payments`.
-fn is_subresource(destination: &Destination, origin: &Origin) -> bool {
+fn is_subresource(destination: &Destination, origin: &IdField) -> bool {
     let (Destination::Route(route), Destination::Route(parent)) =
         (destination, &origin.destination)
     else {
@@ -82,7 +82,7 @@ fn is_subresource(destination: &Destination, origin: &Origin) -> bool {
 
 /// Returns whether a field tells the user's inputs apart, and each reference is to its latest
 /// value. That value may then come back when its input is repeated.
-fn refers_to_latest(run: &History, origin: &Origin, values: &[Reference], count: usize) -> bool {
+fn refers_to_latest(run: &History, origin: &IdField, values: &[Reference], count: usize) -> bool {
     let Some(ids) = run.lineage.ids.get(origin) else { return false };
     let is_distinct = ids.values().all(|bindings| {
         bindings.iter().all(|binding| binding.input % count == bindings[0].input % count)
@@ -105,7 +105,7 @@ struct Candidate<'a> {
 
 impl Candidate<'_> {
     /// Returns how many values of each input the field has in a run.
-    fn counts(&self, run: usize, origin: &Origin) -> Vec<usize> {
+    fn counts(&self, run: usize, origin: &IdField) -> Vec<usize> {
         let mut counts = vec![0; self.runs[run].inputs.len()];
         for Reference { id, at } in self.values[run] {
             if let Some(input) = self.runs[run].lineage.owner([origin], id, *at) {
@@ -115,7 +115,7 @@ impl Candidate<'_> {
         counts
     }
 
-    fn repeats(&self, origin: &Origin) -> bool {
+    fn repeats(&self, origin: &IdField) -> bool {
         let reference = self.counts(1, origin);
         let is_same = |counts: &[usize]| {
             counts.iter().enumerate().all(|(input, found)| *found == reference[input % self.count])
@@ -127,7 +127,7 @@ impl Candidate<'_> {
 
     /// Returns whether nearly all values are IDs of different inputs, although some inputs have
     /// none. An application that loses writes even without faults shows that.
-    fn is_subset(&self, origin: &Origin) -> bool {
+    fn is_subset(&self, origin: &IdField) -> bool {
         (0..2).all(|run| {
             let counts = self.counts(run, origin);
             let inputs = counts.iter().filter(|found| **found > 0).count();
@@ -136,7 +136,7 @@ impl Candidate<'_> {
         })
     }
 
-    fn continues_call(&self, origin: &Origin) -> bool {
+    fn continues_call(&self, origin: &IdField) -> bool {
         (0..2).all(|run| refers_to_latest(&self.runs[run], origin, self.values[run], self.count))
             && self.repeats(origin)
     }
@@ -145,7 +145,7 @@ impl Candidate<'_> {
 /// Adds the links to the IDs that are bound so far. Returns whether any is new.
 fn add_links(runs: &[History; 2], count: usize, links: &mut Links) -> bool {
     let origins = runs[1].lineage.ids.keys();
-    let unique: Vec<&Origin> =
+    let unique: Vec<&IdField> =
         origins.clone().filter(|origin| runs.iter().all(|run| is_unique(run, origin))).collect();
     let [first, second] = runs.each_ref().map(references);
     let mut has_new_link = false;
@@ -156,12 +156,12 @@ fn add_links(runs: &[History; 2], count: usize, links: &mut Links) -> bool {
                 continue;
             };
             let candidate = Candidate { runs, values: [others, values], count };
-            let mut found: Vec<&Origin> = unique.clone();
+            let mut found: Vec<&IdField> = unique.clone();
             found.retain(|origin| {
                 candidate.repeats(origin)
                     || (origin.destination != *destination && candidate.is_subset(origin))
             });
-            let mut primary: Vec<&Origin> =
+            let mut primary: Vec<&IdField> =
                 found.iter().copied().filter(|origin| is_id(&runs[1], origin)).collect();
             // An output must have the ID that was stored, and not one that was only tried. A
             // statement may be about a row that was rolled back or deleted.
@@ -189,12 +189,12 @@ fn add_links(runs: &[History; 2], count: usize, links: &mut Links) -> bool {
 
 /// Returns the generated keys of rows with tokens. Even if no write repeats them without faults, a
 /// dead letter may.
-fn generated_keys(run: &History) -> Vec<Origin> {
+fn generated_keys(run: &History) -> Vec<IdField> {
     let mut keys = Vec::new();
     for (name, table) in &run.tables {
         for path in table.key.intersection(&table.generated) {
             let destination = Destination::Table(name.clone());
-            keys.push(Origin { destination, side: Side::Written, path: path.clone() });
+            keys.push(IdField { destination, side: Side::Written, path: path.clone() });
         }
     }
     keys.retain(|origin| is_unique(run, origin));

@@ -28,22 +28,22 @@ pub enum Side {
 
 /// A field that has IDs. A statement counts as a route.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Origin {
+struct IdField {
     destination: Destination,
     side: Side,
     path: String,
 }
 
 /// The origins of the IDs in each field of a destination.
-type FieldLinks = BTreeMap<String, BTreeSet<Origin>>;
+type FieldLinks = BTreeMap<String, BTreeSet<IdField>>;
 
 #[derive(Clone, Debug, Default)]
 pub struct Links {
     /// Every destination of the runs without faults has an entry, which may be empty.
     fields: BTreeMap<Destination, FieldLinks>,
-    origins: BTreeSet<Origin>,
+    origins: BTreeSet<IdField>,
     /// Those whose IDs also identify an input in a destination that only a fault brings.
-    primary: BTreeSet<Origin>,
+    primary: BTreeSet<IdField>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -78,7 +78,7 @@ pub struct Lineage {
     links: Arc<Links>,
     are_links_final: bool,
     /// The bindings of each ID are sorted by time.
-    ids: BTreeMap<Origin, BTreeMap<String, Vec<Binding>>>,
+    ids: BTreeMap<IdField, BTreeMap<String, Vec<Binding>>>,
     pub unattributed: Vec<Unattributed>,
     /// How many of those were looked up since the last new ID.
     looked_up: usize,
@@ -112,7 +112,7 @@ impl Links {
     }
 
     /// Returns where the value of a field may come from.
-    fn origins_of(&self, destination: &Destination, path: &str) -> Option<&BTreeSet<Origin>> {
+    fn origins_of(&self, destination: &Destination, path: &str) -> Option<&BTreeSet<IdField>> {
         let path = linked_path(destination, path);
         if let Some(links) = self.fields.get(destination) {
             return links.get(&path);
@@ -182,7 +182,7 @@ impl Lineage {
         }
         for (path, field) in fields {
             let path = without_indexes(path);
-            let origin = Origin { destination: destination.clone(), side, path };
+            let origin = IdField { destination: destination.clone(), side, path };
             if self.are_links_final && !self.links.origins.contains(&origin) {
                 continue;
             }
@@ -207,7 +207,7 @@ impl Lineage {
     /// a later binding counts if there is no earlier one.
     fn owner<'a>(
         &self,
-        origins: impl IntoIterator<Item = &'a Origin>,
+        origins: impl IntoIterator<Item = &'a IdField>,
         id: &str,
         at: Instant,
     ) -> Option<usize> {

@@ -23,13 +23,13 @@ const MIN_CALLS: usize = 4;
 const REFUSAL_SECONDS: u64 = 40;
 
 /// The calls of a process at one point.
-pub(super) struct Group<'a> {
+pub(super) struct CallGroup<'a> {
     pub process: &'a str,
     pub point: CallPoint,
     pub calls: Vec<&'a Call>,
 }
 
-impl<'a> Group<'a> {
+impl<'a> CallGroup<'a> {
     /// Returns whether a framework or the user declares that the calls are no output. Those for an
     /// input may still decide about its outputs, as a marker or an outbox does.
     pub fn is_bookkeeping(&self, baseline: &Baseline) -> bool {
@@ -82,21 +82,21 @@ impl<'a> Group<'a> {
     }
 
     /// Returns the calls at which a fault can fire, if there are any.
-    fn reached_by(&self, fault: &Fault) -> Option<Group<'a>> {
+    fn reached_by(&self, fault: &Fault) -> Option<CallGroup<'a>> {
         let fault = fault.parse().ok()?;
         let mut calls = self.calls.clone();
         calls.retain(|call| fault.is_possible_at(call));
-        (!calls.is_empty()).then(|| Group {
+        (!calls.is_empty()).then(|| CallGroup {
             process: self.process,
             point: self.point.clone(),
             calls,
         })
     }
 
-    fn locking_reads(&self) -> Option<Group<'a>> {
+    fn locking_reads(&self) -> Option<CallGroup<'a>> {
         let calls = self.calls.iter().filter(|call| call.is_read() && call.locks_rows);
         let calls: Vec<&Call> = calls.copied().collect();
-        (!calls.is_empty()).then(|| Group {
+        (!calls.is_empty()).then(|| CallGroup {
             process: self.process,
             point: self.point.locking(),
             calls,
@@ -105,19 +105,19 @@ impl<'a> Group<'a> {
 }
 
 /// Groups some calls by their points, in the order of their first use.
-pub(super) fn groups<'a>(calls: impl Iterator<Item = &'a Call>) -> Vec<Group<'a>> {
+pub(super) fn groups<'a>(calls: impl Iterator<Item = &'a Call>) -> Vec<CallGroup<'a>> {
     let mut all: BTreeMap<_, Vec<&Call>> = BTreeMap::new();
     for call in calls.filter(|call| !call.is_nested && (call.is_read() || call.has_effect())) {
         all.entry((call.by.process(), CallPoint::of(call))).or_default().push(call);
     }
-    let all = all.into_iter().map(|((process, point), calls)| Group { process, point, calls });
-    let mut groups: Vec<Group<'_>> = all.collect();
+    let all = all.into_iter().map(|((process, point), calls)| CallGroup { process, point, calls });
+    let mut groups: Vec<CallGroup<'_>> = all.collect();
     groups.sort_by_key(|group| group.calls[0].at);
     groups
 }
 
 /// Returns the first write of each process to each dependency, or else its first read.
-pub(super) fn main_calls(baseline: &Baseline) -> Vec<Group<'_>> {
+pub(super) fn main_calls(baseline: &Baseline) -> Vec<CallGroup<'_>> {
     let mut all = groups(baseline.history.calls_since_first_input());
     all.retain(|group| group.is_recurring(baseline) && !group.is_bookkeeping(baseline));
     let locks = Locks::of(&baseline.history);
@@ -166,7 +166,7 @@ impl Planner<'_> {
     }
 
     /// `is_first` says whether it is the first write of its transaction.
-    fn at_write(&self, group: &Group<'_>, is_first: bool) -> Vec<Ranked> {
+    fn at_write(&self, group: &CallGroup<'_>, is_first: bool) -> Vec<Ranked> {
         let target = group.target();
         let mut ranked = self.at(group, target, AT_ITEM);
         if group.calls[0].operation.protocol != Protocol::Store {
@@ -182,7 +182,7 @@ impl Planner<'_> {
         ranked
     }
 
-    fn is_essential(&self, group: &Group<'_>, template: &Template) -> bool {
+    fn is_essential(&self, group: &CallGroup<'_>, template: &Template) -> bool {
         let mut main_calls = self.main_calls.iter();
         let is_main =
             main_calls.any(|main| main.process == group.process && main.point == group.point);
@@ -197,7 +197,7 @@ impl Planner<'_> {
         }
     }
 
-    fn fault_of(&self, group: &Group<'_>, request: Target, template: &Template) -> Fault {
+    fn fault_of(&self, group: &CallGroup<'_>, request: Target, template: &Template) -> Fault {
         let Template { action, when, status, .. } = *template;
         let mut fault = Fault { request, status, ..group.fault(action, when) };
         if template.is_repeated {
@@ -210,7 +210,7 @@ impl Planner<'_> {
         fault
     }
 
-    fn at(&self, group: &Group<'_>, target: Target, templates: &[Template]) -> Vec<Ranked> {
+    fn at(&self, group: &CallGroup<'_>, target: Target, templates: &[Template]) -> Vec<Ranked> {
         let mut ranked = Vec::new();
         let process = group.process;
         for (order, template) in templates.iter().enumerate() {

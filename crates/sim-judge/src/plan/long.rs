@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use seedlog::message::Api;
 
-use super::calls::Group;
+use super::calls::CallGroup;
 use super::order::{Ranked, Tier};
 use super::traffic::two_phase_timeout;
 use super::{Case, Planner, Position, fault_at};
@@ -112,7 +112,7 @@ impl Planner<'_> {
         faults
     }
 
-    fn dependency_outages(&self, group: &Group<'_>) -> Vec<Fault> {
+    fn dependency_outages(&self, group: &CallGroup<'_>) -> Vec<Fault> {
         let mut faults = vec![group.fault(LongOutage, Before), group.fault(Silence, Before)];
         if group.target() == Target::Http && self.is_simulated() {
             faults.push(Fault { status: Some(503), ..group.fault(LongOutage, Before) });
@@ -131,7 +131,7 @@ impl Planner<'_> {
             .or_else(|| self.at_first_of(process, &[Api::Produce, Api::Fetch], action))
     }
 
-    fn slow_call(&self, group: &Group<'_>, omitted: &mut Vec<String>) -> Option<Fault> {
+    fn slow_call(&self, group: &CallGroup<'_>, omitted: &mut Vec<String>) -> Option<Fault> {
         if group.calls.iter().all(|call| call.failure.is_some()) {
             return None;
         }

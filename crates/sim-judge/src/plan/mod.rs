@@ -24,7 +24,7 @@ use seedlog::message::Api;
 use seedlog::rng::Rng;
 
 pub use self::aim::{has_state, lets_pass, states_at_kill};
-use self::calls::{Group, main_calls};
+use self::calls::{CallGroup, main_calls};
 pub use self::case::{Case, Position};
 use self::order::{Ranked, Tier};
 pub use self::records::Obstacle;
@@ -131,8 +131,10 @@ impl Plan {
     /// the other holds.
     pub fn start_successor_first(&self, case: &mut Case) {
         if let [pause @ Fault { action: Pause, call: Some(_), .. }] = &case.faults[..]
-            && let Some(join) =
-                self.singles.iter().find(|it| it.action == Join && it.process == pause.process)
+            && let Some(join) = self
+                .singles
+                .iter()
+                .find(|fault| fault.action == Join && fault.process == pause.process)
         {
             case.faults.insert(0, Fault { after_inputs: 1, last: false, ..join.clone() });
         }
@@ -192,7 +194,7 @@ struct Planner<'a> {
     actions: &'a [Action],
     scope: &'a Scope,
     pace: Pace,
-    main_calls: Vec<Group<'a>>,
+    main_calls: Vec<CallGroup<'a>>,
     locks: Locks<'a>,
 }
 
@@ -275,7 +277,8 @@ impl<'a> Planner<'a> {
         if fault.request == Api::Metadata && fault.action == RetriableError {
             // Only a request that names a topic can get an error.
             let requests = self.baseline.history.requests.keys();
-            let named = requests.filter(|it| it.process == fault.process && it.topic.is_some());
+            let named = requests
+                .filter(|request| request.process == fault.process && request.topic.is_some());
             let first = named.min_by_key(|kind| kind.api != Api::Fetch);
             topic = first.and_then(|kind| kind.topic.as_deref()).map(str::to_owned);
         }
@@ -284,7 +287,7 @@ impl<'a> Planner<'a> {
 
     fn can_commit_early(&self, process: &str) -> bool {
         let mut commits =
-            self.baseline.history.commits.iter().filter(|it| it.transactional_id.is_none());
+            self.baseline.history.commits.iter().filter(|commit| commit.transactional_id.is_none());
         self.actions.contains(&Kill)
             && (commits.any(|commit| commit.by.process() == process && commit.offset > 0)
                 || self.baseline.history.reads_changes(process))

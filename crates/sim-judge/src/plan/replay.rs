@@ -4,7 +4,7 @@
 use seedlog::message::Api;
 
 use super::Plan;
-use super::calls::{Group, groups};
+use super::calls::{CallGroup, groups};
 use crate::baseline::Baseline;
 use crate::fault::{Action, CallPoint, Fault, Target, When};
 use crate::pace::Pace;
@@ -42,7 +42,7 @@ fn corresponding_calls(baseline: &Baseline, fault: &Fault) -> Vec<CallPoint> {
     if calls.any(|call| call.by.process() == fault.process && point.matches(call)) {
         return Vec::new();
     }
-    let has_same_object = |group: &Group<'_>| {
+    let has_same_object = |group: &CallGroup<'_>| {
         point.operation.split(' ').nth(1) == Some(group.calls[0].operation.local_object())
     };
     let needs_write = fault.request == Target::SqlCommit

@@ -151,7 +151,7 @@ impl Planner<'_> {
     }
 
     pub(super) fn singles(&self, kind: &RequestKind, positions: &[Position]) -> Vec<Ranked> {
-        let Some(api_order) = DATA_APIS.iter().chain(&OTHER_APIS).position(|it| *it == kind.api)
+        let Some(api_order) = DATA_APIS.iter().chain(&OTHER_APIS).position(|api| *api == kind.api)
         else {
             return Vec::new();
         };
@@ -177,8 +177,9 @@ impl Planner<'_> {
                     if fault.parse().is_err() || !self.applies(kind, action, position) {
                         continue;
                     }
-                    let essential =
-                        essentials.iter().position(|it| *it == (action, when, kind.api));
+                    let essential = essentials
+                        .iter()
+                        .position(|essential| *essential == (action, when, kind.api));
                     // A broker accepts any sequence number in the first batch of a producer. After
                     // the last batch, no other can fail and thereby hide an ignored error.
                     let is_key_position = matches!(

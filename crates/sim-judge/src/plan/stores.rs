@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::calls::Group;
+use super::calls::CallGroup;
 use super::order::Ranked;
 use super::{Case, Planner, Position};
 use crate::expiry::{Expiry, deciding_expiries};
@@ -68,7 +68,7 @@ impl Planner<'_> {
     }
 
     /// Returns how long a pause at some calls must be for the locks of its instance to expire.
-    pub(super) fn pause_beyond_locks(&self, group: &Group<'_>) -> Option<u64> {
+    pub(super) fn pause_beyond_locks(&self, group: &CallGroup<'_>) -> Option<u64> {
         if self.locks.is_used_by(group.calls[0]) {
             return None;
         }

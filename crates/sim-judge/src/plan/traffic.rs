@@ -61,16 +61,17 @@ pub fn is_steady(history: &History, kind: &RequestKind) -> bool {
     if kind.api == Api::Fetch {
         let mut fetches = history.inputs.iter().flat_map(|trace| &trace.fetches);
         // A repartition topic may have no tokens, but its offsets are committed.
-        let mut commits = history.commits.iter().filter(|it| it.at > first_input);
-        let is_table = kind.topic.as_ref().is_some_and(|it| history.preloaded.contains(it));
-        fetches.any(|it| is_same_process(&it.by) && Some(&it.topic) == kind.topic.as_ref())
+        let mut commits = history.commits.iter().filter(|commit| commit.at > first_input);
+        let is_table = kind.topic.as_ref().is_some_and(|topic| history.preloaded.contains(topic));
+        fetches.any(|fetch| is_same_process(&fetch.by) && Some(&fetch.topic) == kind.topic.as_ref())
             || (!is_table
-                && commits
-                    .any(|it| is_same_process(&it.by) && Some(&it.of.topic) == kind.topic.as_ref()))
+                && commits.any(|commit| {
+                    is_same_process(&commit.by) && Some(&commit.of.topic) == kind.topic.as_ref()
+                }))
     } else if kind.api == Api::OffsetCommit {
         // Spring commits its position once, if the group has no offsets. A trial's group has.
-        let mut commits = history.commits.iter().filter(|it| it.transactional_id.is_none());
-        commits.any(|it| is_same_process(&it.by) && it.offset > 0)
+        let mut commits = history.commits.iter().filter(|commit| commit.transactional_id.is_none());
+        commits.any(|commit| is_same_process(&commit.by) && commit.offset > 0)
     } else if DATA_APIS.contains(&kind.api) || kind.api == Api::AddOffsetsToTxn {
         history.requests[kind] >= first_input
     } else {

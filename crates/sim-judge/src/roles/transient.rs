@@ -54,18 +54,18 @@ fn accumulates(call: &Call) -> bool {
 }
 
 /// How a run without faults has used a table.
-struct Usage<'a> {
+struct TableUsage<'a> {
     name: &'a Name,
     role: Role,
     table: Option<&'a Table>,
     calls: Vec<&'a Call>,
 }
 
-impl<'a> Usage<'a> {
-    fn new(history: &'a History, name: &'a Name, role: Role) -> Usage<'a> {
+impl<'a> TableUsage<'a> {
+    fn new(history: &'a History, name: &'a Name, role: Role) -> TableUsage<'a> {
         let calls = history.calls_since_first_input();
         let calls = calls.filter(|call| call.operation.is_on_table(name)).collect();
-        Usage { name, role, table: history.table(name), calls }
+        TableUsage { name, role, table: history.table(name), calls }
     }
 
     fn writes(&self) -> impl Iterator<Item = &&'a Call> {
@@ -119,7 +119,7 @@ impl<'a> Usage<'a> {
         })
     }
 
-    fn shares_transaction_with(&self, other: &Usage<'_>) -> bool {
+    fn shares_transaction_with(&self, other: &TableUsage<'_>) -> bool {
         let transactions: BTreeSet<u64> = self.writes().map(|call| call.transaction).collect();
         other.writes().any(|call| transactions.contains(&call.transaction))
     }
@@ -139,7 +139,7 @@ impl<'a> Usage<'a> {
 }
 
 /// Returns whether an input has an output outside the stores, or in one of some tables.
-fn has_output(trace: &Trace, results: &BTreeMap<&Name, &Usage<'_>>) -> bool {
+fn has_output(trace: &Trace, results: &BTreeMap<&Name, &TableUsage<'_>>) -> bool {
     let keeps_tokens = |name| results.get(name).is_some_and(|usage| usage.role == Role::Sink);
     let mut found = trace.rows.iter().filter(|(_, rows)| !rows.seen.is_empty());
     trace.outputs().next().is_some()
@@ -148,9 +148,9 @@ fn has_output(trace: &Trace, results: &BTreeMap<&Name, &Usage<'_>>) -> bool {
 
 /// Returns whether the inputs of a possible cache have another result.
 fn is_secondary(
-    cache: &Usage<'_>,
+    cache: &TableUsage<'_>,
     history: &History,
-    results: &BTreeMap<&Name, &Usage<'_>>,
+    results: &BTreeMap<&Name, &TableUsage<'_>>,
 ) -> bool {
     if cache.role != Role::Sink {
         return !results.is_empty()
@@ -167,7 +167,8 @@ fn is_secondary(
 
 /// Gives the roles `Transient` and `Lock` to the tables that are no outputs.
 pub fn refine(history: &History, roles: &Roles) -> Roles {
-    let all = Vec::from_iter(roles.iter().map(|(name, role)| Usage::new(history, name, *role)));
+    let all =
+        Vec::from_iter(roles.iter().map(|(name, role)| TableUsage::new(history, name, *role)));
     let results = all
         .iter()
         .filter(|usage| usage.role != Role::Emptied && !usage.may_be_cache() && !usage.is_marker())

@@ -2,6 +2,7 @@
 
 mod exhaustion;
 mod incremental;
+mod missing_output;
 mod order;
 mod prefix;
 mod rejection;
@@ -12,7 +13,6 @@ use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use seedlog::ids::TopicName;
-use seedlog::message::Api;
 use seedlog::time::Instant;
 
 pub use self::exhaustion::may_be_exhausted;
@@ -23,12 +23,10 @@ pub use self::prefix::check_omits_last_tokens;
 pub use self::rejection::wrongly_rejected_by;
 pub use self::waits::Waits;
 use crate::baseline::{Baseline, outputs_of};
-use crate::call::{Call, Operation};
+use crate::call::Operation;
 use crate::claim::{Claim, Kind};
 use crate::content::{Change, Deviation, InputIn, Stability};
-use crate::event::Instance;
-use crate::fault::Class;
-use crate::history::{Destination, EventKind, History, Name, Record, Trace};
+use crate::history::{Destination, History, Name, Record, Trace};
 use crate::roles::{Role, has_only_expiring_flags};
 use crate::tokens::COMMON_PREFIX_TOKENS;
 
@@ -160,7 +158,7 @@ impl Judgment {
 
     /// Returns the number of keys without tokens that have a kind of problem.
     pub fn keys(&self, kind: Kind) -> usize {
-        self.changes.iter().filter(|it| kind == Kind::Changed && it.input.is_none()).count()
+        self.changes.iter().filter(|change| kind == Kind::Changed && change.input.is_none()).count()
     }
 
     /// Returns whether a claim or the check depends on an input that may have arrived or not.
@@ -453,16 +451,37 @@ impl<'a> Judge<'a> {
                 || self.waits.has_later_output(input))
     }
 
+    /// Returns why an input cannot be judged, whatever the application does with it.
+    fn why_never_judged(&self, input: usize) -> Option<Reason> {
+        let baseline = self.baseline;
+        if !baseline.has_output(input) {
+            Some(if baseline.is_check_only() { Reason::NoToken } else { Reason::Filtered })
+        } else if baseline.has_windows() && input >= baseline.count() {
+            Some(Reason::OpenWindow)
+        } else if self.check_omits_last_tokens && input >= COMMON_PREFIX_TOKENS {
+            Some(Reason::NoToken)
+        } else {
+            None
+        }
+    }
+
+    /// Returns the destinations in which the loss of an input would be reported.
+    fn counted_missing(&self, input: usize) -> Vec<Destination> {
+        let Judge { baseline, history, .. } = *self;
+        let mut missing = missing(baseline, history, input);
+        // A step counts only if no output shows the loss.
+        let lacks_output = missing.iter().any(|destination| self.judged.contains(destination));
+        let counted = if lacks_output { &self.judged } else { &baseline.steps };
+        missing.retain(|destination| counted.contains(destination));
+        missing
+    }
+
+    /// Judges one input. If it has both a duplicate and a missing output, the latter decides.
     fn delivery(&self, input: usize, problems: &mut Vec<Problem>) -> Delivery {
         let Judge { baseline, history, .. } = self;
         let trace = &history.inputs[input];
-        if !baseline.has_output(input) {
-            let reason = if baseline.is_check_only() { Reason::NoToken } else { Reason::Filtered };
+        if let Some(reason) = self.why_never_judged(input) {
             return Delivery::NotJudged(reason);
-        } else if baseline.has_windows() && input >= baseline.count() {
-            return Delivery::NotJudged(Reason::OpenWindow);
-        } else if self.check_omits_last_tokens && input >= COMMON_PREFIX_TOKENS {
-            return Delivery::NotJudged(Reason::NoToken);
         }
         let mut delivery = Delivery::Delivered;
         for destination in excess(baseline, history, input) {
@@ -475,11 +494,7 @@ impl<'a> Judge<'a> {
         if delivery == Delivery::Delivered && history.is_aborted(input) {
             return Delivery::NotJudged(Reason::Aborted);
         }
-        let mut missing = missing(baseline, history, input);
-        // A step counts only if no output shows the loss.
-        let lacks_output = missing.iter().any(|destination| self.judged.contains(destination));
-        let counted = if lacks_output { &self.judged } else { &baseline.steps };
-        missing.retain(|destination| counted.contains(destination));
+        let missing = self.counted_missing(input);
         if missing.is_empty() {
             return delivery;
         }
@@ -491,128 +506,6 @@ impl<'a> Judge<'a> {
         }
         delivery
     }
-
-    /// Returns whether the application takes work from a table.
-    fn is_queue(&self, table: &Name) -> bool {
-        let mut polls = self.polls.get_or_init(|| self.history.polls()).iter();
-        self.baseline.role(table) == Some(Role::Emptied)
-            || (!is_dead_letter_name(table) && polls.any(|poll| poll.is_on_table(table)))
-    }
-
-    /// Returns whether too few inputs have followed one to flush it. An application may have a
-    /// buffer for each partition, and a trial may have more partitions than the baseline.
-    fn may_be_buffered(&self, input: usize) -> bool {
-        let Judge { baseline, history, .. } = *self;
-        let following = history.inputs.len() - input;
-        if following <= baseline.count() {
-            return true;
-        }
-        let topic = &history.inputs[input].partition.topic;
-        let growth =
-            history.partition_count(topic).div_ceil(baseline.history.partition_count(topic).max(1));
-        following <= baseline.count() * growth && !self.is_passed(input)
-    }
-
-    /// Returns whether an input that goes to a table has some of its outputs. Even a failed request
-    /// must then have all, unless the application has recorded the failure.
-    fn has_partial_output(&self, input: usize) -> bool {
-        let Judge { baseline, history, .. } = self;
-        let mut expected =
-            baseline.expected(input).keys().filter(|it| baseline.judged.contains(it));
-        let calls = history.calls_of(input).filter_map(|call| Some(call.failure.as_ref()?.at));
-        let failed =
-            calls.chain(history.batches_of(input).filter_map(|it| Some(it.failure()?.at))).max();
-        let is_recorded =
-            |at| history.calls_of(input).any(|call| call.has_effect() && call.at > at);
-        // A row with its token may have been there from the start.
-        let has_written = history.calls_of(input).any(Call::has_effect)
-            || history.inputs[input].outputs().next().is_some();
-        has_written
-            && !failed.is_some_and(is_recorded)
-            && expected.clone().any(|destination| destination.table().is_some())
-            && expected.any(|destination| !history.inputs[input].arrivals(destination).is_empty())
-    }
-
-    /// Returns whether a record only says that a redelivered input was skipped. Unlike a dead
-    /// letter, it comes from an instance that met no failure.
-    fn logs_skip(&self, input: usize, record: &Record) -> bool {
-        let Judge { baseline, history, .. } = self;
-        let topic = &record.partition.topic;
-        let mut batches = history.batches_of(input).filter(|batch| batch.to.topic == *topic);
-        history.is_redelivered(input)
-            && !history.is_read(topic)
-            && !is_dead_letter_name(topic)
-            && !baseline.scope.named.contains(&Destination::Topic(topic.clone()))
-            && !batches.any(|batch| has_met_failure(history, input, &batch.by, batch.at))
-    }
-
-    fn classify_missing(&self, input: usize) -> Delivery {
-        let Judge { baseline, history, .. } = self;
-        let diversions =
-            || diversions(baseline, history, input).filter(|record| !self.logs_skip(input, record));
-        let is_read = |record: &Record| history.is_read(&record.partition.topic);
-        let is_final = |record: &&Record| !self.relays.contains(&record.partition.topic);
-        let is_dead_letter = |record: &Record| {
-            let topic = &record.partition.topic;
-            !is_read(record)
-                || is_dead_letter_name(topic)
-                || baseline.scope.named.contains(&Destination::Topic(topic.clone()))
-        };
-        let tables = || extra_tables(baseline, history, input);
-        let trace = &history.inputs[input];
-        let is_moved =
-            tables().next().is_some() && baseline.judged.iter().any(|it| trace.has_deleted_row(it));
-        if diversions().filter(is_final).any(is_dead_letter)
-            || tables()
-                .any(|it| !self.is_queue(it) && !is_moved && is_dead_lettered(history, input, it))
-        {
-            Delivery::Diverted
-        } else if is_moved {
-            Delivery::NotJudged(Reason::Consumed)
-        } else if tables().any(|table| self.is_queue(table)) {
-            Delivery::NotJudged(Reason::Queued)
-        } else if history.inputs[input].failure().is_some()
-            && !self.has_partial_output(input)
-            && wrongly_rejected_by(baseline, history, input).is_none()
-        {
-            Delivery::NotJudged(Reason::NotAccepted)
-        } else if baseline.has_windows() && self.settled < 2 * baseline.count() {
-            Delivery::NotJudged(Reason::StillRunning)
-        } else if baseline.buffers && self.may_be_buffered(input) {
-            Delivery::NotJudged(Reason::Buffered)
-        } else if history.unreadable.contains(&input) {
-            Delivery::NotJudged(Reason::Unreadable)
-        } else if !self.is_passed(input) || diversions().any(|it| !history.is_record_passed(it)) {
-            Delivery::NotJudged(Reason::Uncommitted)
-        } else if input >= self.settled {
-            Delivery::NotJudged(Reason::StillRunning)
-        } else if diversions().any(|record| is_final(&record)) {
-            Delivery::NotJudged(Reason::Consumed)
-        } else {
-            Delivery::Lost
-        }
-    }
-}
-
-/// Returns whether an input is in a table because its processing failed. A log of skipped
-/// duplicates has it too, but from an instance that met no failure.
-fn is_dead_lettered(history: &History, input: usize, table: &Name) -> bool {
-    let destination = Destination::Table(table.clone());
-    let write = history.calls_of(input).find(|call| destination.is_written_by(call));
-    let Some(write) = write.or(history.calls_of(input).next_back()) else { return false };
-    is_dead_letter_name(table) || has_met_failure(history, input, &write.by, write.at)
-}
-
-/// Returns whether an instance had a reason to give up on an input by some time.
-fn has_met_failure(history: &History, input: usize, instance: &Instance, at: Instant) -> bool {
-    let mut events = history.events_of(instance, Instant::ZERO).filter(|event| event.at <= at);
-    let mut batches = history.batches_of(input).filter(|batch| batch.by == *instance);
-    let calls = history.calls_of(input).filter(|call| call.by == *instance);
-    events.any(|event| {
-        event.disruption().is_some_and(|fault| fault.action.class() != Class::Operations)
-            || matches!(event.kind, EventKind::Error(Api::Produce, _))
-    }) || batches.any(|batch| batch.failure().is_some())
-        || calls.flat_map(|call| &call.failure).any(|failure| !failure.error.is_unique_violation())
 }
 
 /// Returns the tables that have an input, and do not keep it without faults.
@@ -649,8 +542,11 @@ pub fn diversions<'a>(
     };
     // Whether the changelog of a window has a token depends on when it was flushed.
     let is_changelog =
-        |it: &Record| baseline.has_windows() && it.partition.topic.contains("changelog");
-    history.inputs[input].outputs().filter(is_unexpected).filter(move |it| !is_changelog(it))
+        |record: &Record| baseline.has_windows() && record.partition.topic.contains("changelog");
+    history.inputs[input]
+        .outputs()
+        .filter(is_unexpected)
+        .filter(move |record| !is_changelog(record))
 }
 
 /// Returns whether a name is one that frameworks give to a dead-letter topic. The traffic cannot
@@ -666,12 +562,14 @@ fn relays(baseline: &Baseline, history: &History, first: usize) -> BTreeSet<Topi
     let mut relays = BTreeSet::new();
     for trace in baseline.history.inputs.iter().chain(&history.inputs[first..]) {
         // After another fetch of the input, a later output need not come from the other topic.
-        if trace.fetches.iter().filter(|it| it.topic == trace.partition.topic).count() > 1 {
+        if trace.fetches.iter().filter(|fetch| fetch.topic == trace.partition.topic).count() > 1 {
             continue;
         }
-        for fetch in trace.fetches.iter().filter(|it| it.topic != trace.partition.topic) {
-            let mut others = trace.outputs().filter(|it| it.partition.topic != fetch.topic);
-            if others.any(|it| it.at > fetch.at) || trace.row_times().any(|at| at > fetch.at) {
+        for fetch in trace.fetches.iter().filter(|fetch| fetch.topic != trace.partition.topic) {
+            let mut others = trace.outputs().filter(|record| record.partition.topic != fetch.topic);
+            if others.any(|record| record.at > fetch.at)
+                || trace.row_times().any(|at| at > fetch.at)
+            {
                 relays.insert(fetch.topic.clone());
             }
         }
