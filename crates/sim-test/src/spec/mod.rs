@@ -9,6 +9,7 @@ mod error;
 mod file;
 mod format;
 mod hosts;
+mod judging;
 mod name;
 mod options;
 mod stores;

@@ -1,0 +1,536 @@
+//! Explains a violation from the history alone.
+//!
+//! `loss`, `producer`, `duplicate`, `order`, `state`, `stuck` and `dependency` have the conditions
+//! of each cause, and `check` has those for a check without tokens. Otherwise the cause is unknown.
+//! `dropped`, `redelivery` and `blocked` have those of the causes that need no failure.
+//! `store_error`, `expiry` and `crash` have those that depend on what a store guarantees.
+//! `step` finds where a pipeline lost an input, and `fix` and `idiom` word the advice.
+//! `timeline` and `calls` list the facts about one affected input.
+
+mod blocked;
+mod calls;
+mod check;
+mod crash;
+mod dependency;
+mod dropped;
+mod duplicate;
+mod early_commit;
+mod expiry;
+mod fix;
+mod idiom;
+mod known_issue;
+mod loss;
+mod order;
+mod producer;
+mod redelivery;
+mod replication;
+mod shutdown;
+mod software;
+mod state;
+mod step;
+mod store_error;
+mod stuck;
+mod timeline;
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use seedlog::time::Instant;
+pub use seedlog_sim_run::cause::{Cause, Culprit, Software};
+use seedlog_sim_run::delivery::counted;
+use seedlog_stores::Product;
+
+use crate::baseline::Baseline;
+use crate::call::{Call, Operation, TableName};
+use crate::claim::Kind;
+use crate::content::Change;
+use crate::event::Instance;
+use crate::expiry::Locks;
+use crate::fault::{Action, Class, Fault};
+use crate::history::{Batch, Event, EventKind, History, Name, describe_duration};
+use crate::verdict::{Judgment, Problem, Violation, unfinished};
+use fix::Fix;
+pub use known_issue::KnownIssue;
+pub use software::recognize;
+pub use timeline::{Fact, FactKind};
+
+/// The number of affected inputs that are examined.
+const MAX_EXAMINED: usize = 300;
+/// The same in a trial with many inputs, where each takes long.
+const MAX_EXAMINED_UNDER_LOAD: usize = 30;
+const MANY_INPUTS: usize = 5_000;
+const MAX_ROWS: usize = 20;
+
+#[derive(Clone, Debug)]
+pub struct Diagnosis {
+    pub violation: Violation,
+    pub summary: String,
+    /// The number of affected inputs, or 0 for a check.
+    pub count: u64,
+    /// The input that the timeline follows.
+    pub input: Option<usize>,
+    pub timeline: Vec<Fact>,
+    pub cause: Cause,
+    /// The cause in words.
+    pub explanation: String,
+    /// The cause of which that is a special case.
+    pub general_cause: Option<Cause>,
+    pub fix: String,
+    pub culprit: Option<Culprit>,
+    pub software: Software,
+    pub library: Option<String>,
+}
+
+impl Diagnosis {
+    pub fn is_skipped_by(&self, skipped: &[Cause]) -> bool {
+        skipped.iter().any(|cause| *cause == self.cause || Some(*cause) == self.general_cause)
+    }
+}
+
+/// A cause with the instance that shows it.
+struct Explanation {
+    cause: Cause,
+    instance: Instance,
+    /// The input that shows it, if the violation names none.
+    input: Option<usize>,
+    detail: Option<Detail>,
+    general_cause: Option<Cause>,
+    /// The evidence that the timeline of the input does not have.
+    fact: Option<Fact>,
+    /// The store that the fix is about.
+    store: Option<&'static Product>,
+}
+
+impl Explanation {
+    fn new(cause: Cause, instance: &Instance) -> Explanation {
+        Explanation {
+            cause,
+            instance: instance.clone(),
+            input: None,
+            detail: None,
+            general_cause: None,
+            fact: None,
+            store: None,
+        }
+    }
+
+    fn at_call(cause: Cause, call: &Call) -> Explanation {
+        Explanation { store: call.operation.product(), ..Explanation::new(cause, &call.by) }
+    }
+
+    fn text(&self) -> String {
+        if self.cause == Cause::CommitBeforeAck
+            && matches!(self.detail, Some(Detail::UnsentAtShutdown))
+        {
+            return "at shutdown, offsets are committed for records whose output was never sent"
+                .into();
+        }
+        idiom::explanation(self.cause, self.store)
+    }
+
+    fn with_fact(self, at: Instant, text: String) -> Explanation {
+        let fact = Fact::new(at, FactKind::Lifecycle, &self.instance, text);
+        Explanation { fact: Some(Fact { is_problem: true, ..fact }), ..self }
+    }
+
+    fn narrowed_to(self, special: Option<Explanation>) -> Explanation {
+        match special {
+            Some(special) => Explanation {
+                general_cause: Some(self.cause),
+                store: special.store.or(self.store),
+                ..special
+            },
+            None => self,
+        }
+    }
+}
+
+/// Evidence that allows a more exact fix than the cause alone.
+enum Detail {
+    /// An instance began to read after the input, in a partition without a committed offset.
+    NoCommittedOffset,
+    /// An instance received later records of the partition, but never the input.
+    PositionJump,
+    /// librdkafka committed the offset after a transaction marker when it gave up a partition.
+    MarkerOffset,
+    /// An instance committed the input after SIGTERM, and had sent nothing for it.
+    UnsentAtShutdown,
+    /// An instance that was never paused finished a write after a rebalance.
+    WriteAfterRevocation,
+    /// An instance keeps fetching from a broker that is no longer the leader.
+    StaleLeader,
+    /// An instance has read an idle partition up to the transaction marker at its end.
+    IdleAfterMarker,
+    /// A redelivery found the row of one statement, and left out another in the same database.
+    SkippedWrite { marker: Operation, work: Operation },
+    /// A known input failed the writes for the other inputs of its batch.
+    DuplicateInBatch,
+    /// An item of a bulk request to an API was written twice.
+    RepeatedItem,
+    /// The input was a request, and not a record.
+    SuccessResponse,
+    /// A call with an idempotent method was repeated with other values.
+    DifferentRequest,
+    /// The position is that of a replication slot.
+    ConfirmedChange,
+    /// This dependency had closed an idle connection.
+    IdleConnection(Name),
+}
+
+/// Explains a violation with a cause that an instance shows.
+fn explained(cause: Cause, instance: &Instance) -> Option<Explanation> {
+    explained_with(cause, instance, None)
+}
+
+fn explained_with(
+    cause: Cause,
+    instance: &Instance,
+    detail: Option<Detail>,
+) -> Option<Explanation> {
+    Some(Explanation { detail, ..Explanation::new(cause, instance) })
+}
+
+/// The part of a violation that the report follows.
+#[derive(Default)]
+struct ReportedProblem<'a> {
+    problem: Option<&'a Problem>,
+    change: Option<&'a Change>,
+    explanation: Option<Explanation>,
+}
+
+/// Everything that a cause can rest on.
+#[derive(Clone, Copy)]
+struct Evidence<'a> {
+    baseline: &'a Baseline,
+    history: &'a History,
+    judgment: &'a Judgment,
+    locks: &'a Locks<'a>,
+}
+
+/// Explains a violation in a judgment of all inputs.
+pub fn diagnose(
+    baseline: &Baseline,
+    history: &History,
+    judgment: &Judgment,
+    violation: Violation,
+) -> Diagnosis {
+    let evidence = Evidence { baseline, history, judgment, locks: &Locks::of(&baseline.history) };
+    let ReportedProblem { problem, change, explanation } = evidence.example(violation);
+    let process = explanation.as_ref().map(|explanation| explanation.instance.process());
+    let signature =
+        process.and_then(|process| history.signatures.get(process)).cloned().unwrap_or_default();
+    let software = recognize(&signature);
+    let cause = explanation.as_ref().map_or(Cause::Unknown, |explanation| explanation.cause);
+    // A repeated input would mislead if a total is wrong for another reason.
+    let follows_input =
+        change.is_none() || matches!(cause, Cause::StateUpdatedTwice | Cause::NonIdempotentWrite);
+    let input = problem.map(|problem| problem.input).or(change.and_then(|change| change.input));
+    let input = input.or(explanation.as_ref().and_then(|explanation| explanation.input));
+    let input = input.or_else(|| evidence.input_for_check().filter(|_| follows_input));
+    let table = change.and_then(|change| change.destination.table());
+    let general_cause = explanation.as_ref().and_then(|explanation| explanation.general_cause);
+    let race = (general_cause.unwrap_or(cause) == Cause::LostUpdate)
+        .then(|| evidence.race(table))
+        .flatten();
+    let input = if race.is_none() { input } else { None };
+    let calls = race.as_ref().map_or_else(|| calls::of(history, input), calls::of_race);
+    let hang = history.hang.as_ref().filter(|_| violation == Violation::Claim(Kind::Stuck));
+    let mut timeline = match hang.zip(input) {
+        Some((hang, input)) => evidence.stuck_timeline(hang, input),
+        None => timeline::of(history, Instant::ZERO..Instant::FAR, input, problem, calls),
+    };
+    timeline::add_client_behavior(&mut timeline, cause);
+    if let Some(fact) = explanation.as_ref().and_then(|explanation| explanation.fact.clone()) {
+        timeline::insert(&mut timeline, fact);
+    }
+    if let Some(problem) = problem.filter(|problem| problem.kind == Kind::Reordered) {
+        evidence.describe_order(&mut timeline, problem);
+    }
+    let fetch = input.and_then(|input| history.inputs[input].fetches.last());
+    if let Some(fetch) = fetch.filter(|_| cause == Cause::TableNotLoaded)
+        && let Some(table) = evidence.unread_table(fetch)
+    {
+        timeline::add_unread_table(&mut timeline, fetch, table);
+    }
+    if let Some(column) = problem.and_then(|problem| evidence.unfinished_column(problem)) {
+        // The row exists, so the column replaces the line about a missing output.
+        timeline.pop();
+        timeline.push(timeline::change(&column, &timeline));
+    }
+    timeline.extend(change.map(|change| timeline::change(change, &timeline)));
+    timeline.extend(problem.and_then(|problem| evidence.step_fact(problem, timeline.last()?)));
+    let fix = match &explanation {
+        Some(explanation) => evidence.fix(explanation, software, input),
+        None => Fix::from_catalog(cause, software),
+    };
+    Diagnosis {
+        violation,
+        summary: evidence.summarize(violation),
+        count: match violation {
+            Violation::Check => 0,
+            Violation::Claim(kind) => judgment.count(kind),
+        },
+        input,
+        timeline,
+        cause,
+        explanation: explanation
+            .map_or_else(|| idiom::explanation(cause, None), |found| found.text()),
+        general_cause,
+        fix: fix.text,
+        culprit: fix.culprit,
+        software,
+        library: software::library(software, &signature),
+    }
+}
+
+/// Returns the faults, errors and exits of a history during some time.
+pub fn outline(history: &History, time: Range<Instant>) -> Vec<Fact> {
+    timeline::of(history, time, None, None, Vec::new())
+}
+
+fn join<T: Ord + ToString>(items: impl Iterator<Item = T>) -> String {
+    let names: BTreeSet<String> = BTreeSet::from_iter(items).iter().map(T::to_string).collect();
+    Vec::from_iter(names).join(", ")
+}
+
+impl<'a> Evidence<'a> {
+    fn summarize(&self, violation: Violation) -> String {
+        let Evidence { history, judgment, .. } = self;
+        let Violation::Claim(kind) = violation else {
+            return format!("the check command {}", history.check_failure().unwrap_or("failed"));
+        };
+        if let keys @ 1.. = judgment.keys(kind) {
+            let changed = judgment.changes.iter().map(|change| &change.destination);
+            let tables = changed.clone().map(|destination| destination.table());
+            let unit = tables
+                .min()
+                .flatten()
+                .map_or("key", |table| TableName::parse(table).product.words.row);
+            let keys = counted(keys.try_into().unwrap_or(0), unit);
+            let names = join(changed);
+            return format!(
+                "the last value of {keys} in {names} differs from the run without faults"
+            );
+        }
+        let names = join(judgment.of(kind).map(|problem| &problem.destination));
+        let effect = match kind {
+            Kind::Lost => self.summarize_losses(),
+            Kind::Stuck => {
+                let waited = history.hang.as_ref().map(|hang| hang.at.since(hang.since));
+                format!("were stuck for {}", describe_duration(waited.unwrap_or_default()))
+            }
+            Kind::Duplicated
+                if judgment.of(kind).all(|problem| history.is_aborted(problem.input)) =>
+            {
+                format!("reached {names} although their transaction was aborted")
+            }
+            Kind::Duplicated => format!("reached {names} too often"),
+            Kind::Changed => format!("reached {names} with different content"),
+            Kind::Reordered if !judgment.split_keys.is_empty() => {
+                format!("reached {names} without an order, with one key in several partitions")
+            }
+            Kind::Reordered => format!("reached {names} after a later record with the same key"),
+        };
+        let all = counted(history.inputs.len().try_into().unwrap_or(u64::MAX), "record");
+        let origins = join(history.inputs.iter().map(|trace| &trace.partition.topic));
+        format!("{} of {all} of {origins} {effect}", judgment.count(kind))
+    }
+
+    fn summarize_losses(&self) -> String {
+        let mut parts = Vec::new();
+        for (verb, is_unfinished) in [("never reached", false), ("stayed unfinished in", true)] {
+            let losses = self.judgment.of(Kind::Lost);
+            let losses =
+                losses.filter(|loss| self.unfinished_column(loss).is_some() == is_unfinished);
+            let names = join(losses.map(|loss| &loss.destination));
+            if !names.is_empty() {
+                parts.push(format!("{verb} {names}"));
+            }
+        }
+        parts.join(", or ")
+    }
+
+    /// Returns the column that shows a loss, if the row of the input exists.
+    fn unfinished_column(&self, problem: &Problem) -> Option<Change> {
+        unfinished(self.baseline, self.history, problem.input, &problem.destination)
+            .filter(|_| problem.kind == Kind::Lost)
+    }
+
+    fn example(&self, violation: Violation) -> ReportedProblem<'a> {
+        match violation {
+            // The number of writes says nothing if the application also had other records.
+            Violation::Check if !self.history.extra_records.is_empty() => {
+                ReportedProblem::default()
+            }
+            Violation::Check => ReportedProblem {
+                explanation: self.explain_table(None).or_else(|| self.explain_check()),
+                ..ReportedProblem::default()
+            },
+            Violation::Claim(Kind::Changed) => {
+                let limit =
+                    if self.history.tables.is_empty() { self.max_examined() } else { MAX_ROWS };
+                let mut changes = self.judgment.changes.iter().take(limit);
+                let change = changes.find(|change| self.explain_change(change).is_some());
+                ReportedProblem {
+                    problem: None,
+                    change: change.or(self.judgment.changes.first()),
+                    explanation: change.and_then(|change| self.explain_change(change)),
+                }
+            }
+            Violation::Claim(kind) => self.explain(kind),
+        }
+    }
+
+    /// Returns the first affected input whose cause is known, or else the first. Later inputs often
+    /// suffer from what happened to an earlier one.
+    fn explain(&self, kind: Kind) -> ReportedProblem<'a> {
+        let mut problems = Vec::from_iter(self.judgment.of(kind));
+        if kind == Kind::Duplicated && self.judgment.has_aborted_output {
+            problems.retain(|problem| self.history.is_aborted(problem.input));
+        } else if kind == Kind::Stuck {
+            // The others wait behind the input that fails again and again.
+            problems.sort_by_cached_key(|problem| {
+                let calls = self.history.calls_of(problem.input);
+                Reverse(calls.filter(|call| call.failure.is_some()).count())
+            });
+        }
+        let first = problems.first().copied();
+        for problem in problems.into_iter().take(self.max_examined()) {
+            let explanation = match kind {
+                Kind::Lost => {
+                    self.explain_loss(problem).map(|found| self.with_shutdown(found, problem.input))
+                }
+                Kind::Duplicated => self.explain_duplicate(problem),
+                Kind::Reordered => self.explain_order(problem),
+                Kind::Stuck => self.explain_stuck(),
+                Kind::Changed => None,
+            };
+            let Some(explanation) = explanation else { continue };
+            // The first input may have been in flight while the others still waited in a queue.
+            if explanation.cause == Cause::CommitBeforeAck
+                && let Some(last) = self.judgment.of(kind).last()
+                && let Some(later) = self.explain_loss(last)
+                && later.cause == Cause::CommitBeforeProcessing
+            {
+                return ReportedProblem {
+                    problem: Some(last),
+                    change: None,
+                    explanation: Some(later),
+                };
+            }
+            return ReportedProblem {
+                problem: Some(problem),
+                change: None,
+                explanation: Some(explanation),
+            };
+        }
+        ReportedProblem { problem: first, ..ReportedProblem::default() }
+    }
+
+    /// Returns the line that follows the result of a lost input in a pipeline.
+    fn step_fact(&self, problem: &Problem, result: &Fact) -> Option<Fact> {
+        if problem.kind != Kind::Lost
+            || !self.is_pipeline(problem.input)
+            || self.explain_loss_in_crash(problem.input, &problem.destination).is_some()
+        {
+            return None;
+        }
+        let step = self.failed_step(problem.input, &problem.destination)?;
+        let location = Some(step.destination(&problem.destination).location());
+        Some(Fact { text: step.describe(problem.input), location, ..result.clone() })
+    }
+
+    const fn max_examined(&self) -> usize {
+        if self.history.inputs.len() < MANY_INPUTS { MAX_EXAMINED } else { MAX_EXAMINED_UNDER_LOAD }
+    }
+
+    fn actions(&self) -> impl Iterator<Item = Action> {
+        self.history.events.iter().filter_map(Event::fault).map(|fault| fault.action)
+    }
+
+    /// Returns whether no fault has killed or paused an instance, or has disturbed a request.
+    fn is_orderly(&self) -> bool {
+        self.is_orderly_during(Instant::ZERO..Instant::FAR)
+    }
+
+    /// The same for the rounds of some period.
+    fn is_orderly_during(&self, time: Range<Instant>) -> bool {
+        let rounds = self.history.round_start(time.start)..=time.end;
+        let events = self.history.events.iter().filter(|event| rounds.contains(&event.at));
+        events.filter_map(Event::fault).map(|fault| fault.action).all(|action| {
+            !action.moves_leaders()
+                && !matches!(action.class(), Class::Crashes | Class::Errors | Class::Outages)
+        })
+    }
+
+    fn has_fired(&self, action: Action, time: Range<Instant>) -> bool {
+        self.faults(None).any(|(at, fault)| fault.action == action && time.contains(&at))
+    }
+
+    /// Returns when a fault sent SIGTERM to an instance.
+    fn terminated(&self, instance: &str) -> Option<Instant> {
+        let mut events = self.history.events_of(instance, Instant::ZERO);
+        let signal = events
+            .find(|event| event.fault().is_some_and(|fault| fault.action == Action::Terminate));
+        signal.map(|event| event.at)
+    }
+
+    /// Returns when the instances of a process joined or left their group, since the first deploy.
+    fn rebalances(&self, process: &str) -> BTreeSet<Instant> {
+        (self.history.events.iter())
+            .skip_while(|event| {
+                event.fault().is_none_or(|fault| fault.action.class() != Class::Deploys)
+            })
+            .filter(|event| matches!(event.kind, EventKind::Joined | EventKind::Left))
+            .filter(|event| event.instance.process() == process)
+            .map(|event| event.at)
+            .collect()
+    }
+
+    /// Returns the faults of an instance, or of all, with their times. Load is not among them.
+    fn faults(&self, instance: Option<&'a str>) -> impl Iterator<Item = (Instant, &'a Fault)> {
+        self.history.events.iter().filter_map(move |event| {
+            let fault = event.disruption()?;
+            instance.is_none_or(|name| *event.instance == *name).then_some((event.at, fault))
+        })
+    }
+
+    /// Returns the instances that were killed or exited.
+    fn stops(&self) -> BTreeSet<&'a Instance> {
+        self.history
+            .events
+            .iter()
+            .filter(|event| event.is_stop())
+            .map(|event| &event.instance)
+            .collect()
+    }
+
+    /// Returns when an instance was killed or exited.
+    fn stopped(&self, instance: &str) -> Option<Instant> {
+        let mut events = self.history.events_of(instance, Instant::ZERO);
+        events.find(|event| event.is_stop()).map(|event| event.at)
+    }
+
+    /// Returns whether an instance stopped while it still had work.
+    fn was_interrupted(&self, instance: &str) -> bool {
+        let mut events = self.history.events_of(instance, Instant::ZERO);
+        self.stopped(instance).is_some() && !events.any(|event| event.kind == EventKind::Restarted)
+    }
+
+    /// Returns when an instance continued after a pause.
+    fn resumed(&self, instance: &str) -> Option<Instant> {
+        let mut events = self.history.events_of(instance, Instant::ZERO);
+        events.find(|event| event.kind == EventKind::Resumed).map(|event| event.at)
+    }
+
+    /// Returns the batches with the partition and the sequence number of a batch, and other
+    /// records.
+    fn same_sequence(&self, batch: &'a Batch) -> impl Iterator<Item = &'a Batch> {
+        self.history.batches.iter().filter(|other| {
+            batch.sequence.is_some()
+                && (other.sequence, &other.to) == (batch.sequence, &batch.to)
+                && other.content != batch.content
+        })
+    }
+}

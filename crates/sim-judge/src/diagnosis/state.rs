@@ -1,0 +1,89 @@
+//! The conditions of the causes that lie in the state of an application: tables, windows, totals.
+
+use super::{Cause, Evidence, Explanation, explained};
+use crate::content::{Change, Stability, number};
+use crate::event::Instance;
+use crate::history::{Fetch, Logged, Partition, Trace};
+
+/// Returns the deliveries of an input from its topic.
+fn deliveries(trace: &Trace) -> impl DoubleEndedIterator<Item = &Fetch> {
+    trace.fetches.iter().filter(|fetch| fetch.topic == trace.partition.topic)
+}
+
+impl<'a> Evidence<'a> {
+    pub(super) fn explain_change(&self, change: &Change) -> Option<Explanation> {
+        if let Some(table) = change.destination.table() {
+            let lost = || self.explain_unfinished_row(change.input?, &change.destination);
+            return self.explain_table(Some(table)).or_else(lost);
+        }
+        if let (Some(input), Stability::Constant) = (change.input, change.stability) {
+            let mut fetches = deliveries(&self.history.inputs[input]);
+            let fetch = fetches.rfind(|fetch| fetch.at <= change.at)?;
+            return self.unread_table(fetch).and(explained(Cause::TableNotLoaded, &fetch.by));
+        }
+        // Only a number that moves in one direction shows whether it is ahead or behind.
+        let series = self.baseline.content.series(&self.baseline.history, change);
+        let (expected, found) =
+            (number(change.expected.as_ref()?)?, number(change.found.as_ref()?)?);
+        let is_ahead = match (series.is_sorted(), series.iter().rev().is_sorted()) {
+            (true, false) => found > expected,
+            (false, true) => found < expected,
+            // A single value may be an average.
+            (true, true) if expected.fract() == 0.0 && found.fract() == 0.0 && expected > 0.0 => {
+                found > expected
+            }
+            _ => return None,
+        };
+        if is_ahead {
+            let refetch = self.history.inputs.iter().find_map(|trace| deliveries(trace).nth(1))?;
+            return if refetch.at <= change.at {
+                explained(Cause::StateUpdatedTwice, &refetch.by)
+            } else {
+                None
+            };
+        }
+        let successor = self.successor(0, None).filter(|next| next.at <= change.at)?;
+        // A final result that was never written says nothing about the state.
+        let has_written = self.history.batches.iter().any(|batch| {
+            batch.by == successor.by
+                && Some(&batch.to.topic) == change.destination.topic()
+                && self.history.logged(batch) == Logged::Readable
+        });
+        let is_explained = has_written && self.unread_table(successor).is_none();
+        if is_explained { explained(Cause::StateLost, &successor.by) } else { None }
+    }
+
+    /// Returns the first delivery, from some input on, to another instance of the process that had
+    /// its partition before.
+    pub(super) fn successor(&self, first: usize, of: Option<&Instance>) -> Option<&'a Fetch> {
+        let mut earlier: Vec<(&Partition, &Instance)> = Vec::new();
+        for trace in &self.history.inputs[first..] {
+            for fetch in deliveries(trace) {
+                let is_replaced = |(partition, by): &(&Partition, &Instance)| {
+                    **partition == trace.partition
+                        && **by != fetch.by
+                        && by.process() == fetch.by.process()
+                        && of.is_none_or(|instance| instance == *by)
+                };
+                if earlier.iter().any(is_replaced) {
+                    return Some(fetch);
+                } else if !earlier.contains(&(&trace.partition, &fetch.by)) {
+                    earlier.push((&trace.partition, &fetch.by));
+                }
+            }
+        }
+        None
+    }
+
+    /// Returns a preloaded topic whose start an instance had not received when it got an input,
+    /// although its process reads that topic.
+    pub(super) fn unread_table(&self, fetch: &Fetch) -> Option<&'a str> {
+        let loaded = &self.history.clients.get(&fetch.by)?.loaded;
+        let normal = self.baseline.history.clients.iter();
+        let normal = normal.filter(|(name, _)| name.process() == fetch.by.process());
+        let mut tables = normal.flat_map(|(_, client)| client.loaded.keys());
+        tables
+            .find(|topic| loaded.get(*topic).is_none_or(|at| *at > fetch.at))
+            .map(|topic| &**topic)
+    }
+}

@@ -1,0 +1,336 @@
+//! Derives the faults from the requests of the baseline, the most promising first.
+
+mod aim;
+mod calls;
+mod case;
+mod combined;
+mod deploys;
+mod load;
+mod long;
+mod order;
+mod records;
+mod recovery;
+mod replay;
+mod requests;
+mod scope;
+mod stores;
+mod templates;
+mod traffic;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use seedlog::message::Api;
+use seedlog::rng::Rng;
+
+pub use self::aim::{has_state, lets_pass, states_at_kill};
+use self::calls::{CallGroup, main_calls};
+pub use self::case::{Case, Position};
+use self::order::{Ranked, Tier};
+pub use self::records::Obstacle;
+pub use self::recovery::Recovery;
+pub use self::replay::{at_corresponding_calls, in_transaction};
+pub use self::scope::{Scope, Shard};
+pub use self::traffic::lookup_timeout;
+use self::traffic::{is_repeated_lookup, is_steady, steady_since};
+use crate::baseline::Baseline;
+use crate::expiry::Locks;
+use crate::fault::Action::{self, *};
+use crate::fault::When::{self, After, Before};
+use crate::fault::{Class, DATA_APIS, Fault, InvalidFault};
+use crate::history::{Destination, History, RequestKind};
+use crate::inventory::bookkeeping;
+use crate::pace::Pace;
+
+pub struct Plan {
+    /// The essential cases come first.
+    pub cases: Vec<Case>,
+    /// What the search leaves out, and why.
+    pub omitted: Vec<String>,
+    scope: Scope,
+    actions: Vec<Action>,
+    /// The faults from which pairs are drawn.
+    singles: Vec<Fault>,
+    /// The pairs that were drawn.
+    pairs: BTreeSet<Vec<Fault>>,
+    /// The requests of recoveries that have got their faults.
+    recoveries: BTreeSet<recovery::Point>,
+    rng: Rng,
+}
+
+/// A start that takes longer than this is worth avoiding.
+pub const SLOW_START: Duration = Duration::from_secs(2);
+/// How often a pair is drawn before the plan counts as having no new one.
+const PAIR_DRAWS: usize = 500;
+
+impl Plan {
+    pub fn new(baseline: &Baseline, scope: &Scope) -> Plan {
+        let mut plan = Plan {
+            cases: Vec::new(),
+            omitted: scope.omitted(baseline),
+            scope: scope.clone(),
+            actions: scope.actions(baseline),
+            singles: Vec::new(),
+            pairs: BTreeSet::new(),
+            recoveries: BTreeSet::new(),
+            rng: Rng::from_number(scope.seed ^ (scope.shard.index << 32)),
+        };
+        let planner = Planner::new(baseline, scope, &plan.actions);
+        let mut ranked = planner.single_faults(&mut plan.omitted);
+        plan.singles = ranked.iter().map(|entry| entry.case.main_fault().clone()).collect();
+        ranked.extend(planner.pairs());
+        let repeated: Vec<Case> =
+            ranked.iter().flat_map(|entry| planner.under_load(&entry.case)).collect();
+        let mut loaded = planner.deploys();
+        loaded.extend(planner.input_cases(&mut plan.omitted));
+        loaded.retain(|case| plan.allows(case));
+        order::demote_subsumed(&mut ranked, &loaded, !planner.main_calls.is_empty());
+        ranked.extend(loaded.into_iter().map(Ranked::listed));
+        ranked.extend(repeated.into_iter().map(|case| Ranked::new(Tier::Loaded, 0, case)));
+        if scope.has_any(&[Class::Crashes, Class::Outages]) {
+            ranked.extend(planner.store_crashes());
+            ranked.extend(planner.downtimes_beyond_markers());
+            ranked.extend(planner.registry_outages());
+            ranked.extend(planner.long_faults(&mut plan.omitted));
+        }
+        ranked.retain(|entry| plan.allows(&entry.case));
+        plan.cases = order::sort(ranked);
+        plan.cases.retain(|case| case.shard(scope.shard.count) == scope.shard.index);
+        plan
+    }
+
+    fn allows(&self, case: &Case) -> bool {
+        self.scope.classes.contains(&case.class())
+            && case.faults.iter().all(|fault| self.actions.contains(&fault.action))
+    }
+
+    /// Draws a new pair of faults. The second fires as soon as it can after the first.
+    pub fn pair(&mut self) -> Option<Case> {
+        // An outage, or the wait for a lookup, would take most of the time.
+        let singles: Vec<&Fault> = (self.singles.iter())
+            .filter(|fault| fault.seconds.is_none() && !fault.awaits_lookup())
+            .filter(|fault| self.scope.classes.contains(&fault.action.class()))
+            .collect();
+        let firsts: Vec<&Fault> =
+            singles.iter().copied().filter(|fault| is_at_data(fault) && !fault.last).collect();
+        if firsts.is_empty() {
+            return None;
+        }
+        (0..PAIR_DRAWS).find_map(|_| {
+            let first = self.rng.pick(&firsts);
+            let second = self.rng.pick(&singles);
+            // Only a new instance repeats the requests of the start.
+            let can_follow = second.after_inputs > 0 || first.action.starts_instance();
+            let faults =
+                vec![first.clone(), Fault { after_inputs: 0, last: false, ..second.clone() }];
+            (can_follow && self.pairs.insert(faults.clone())).then(|| Case::optional(faults))
+        })
+    }
+
+    /// Lets the successor of a paused instance start first. Its migrations may need the locks that
+    /// the other holds.
+    pub fn start_successor_first(&self, case: &mut Case) {
+        if let [pause @ Fault { action: Pause, call: Some(_), .. }] = &case.faults[..]
+            && let Some(join) = self
+                .singles
+                .iter()
+                .find(|fault| fault.action == Join && fault.process == pause.process)
+        {
+            case.faults.insert(0, Fault { after_inputs: 1, last: false, ..join.clone() });
+        }
+    }
+
+    /// Returns the cases for the lookups that a trial has shown, and whose timer is too slow for
+    /// the runs without faults.
+    pub fn add_lookups(&mut self, baseline: &Baseline, trial: &History) -> Vec<Case> {
+        let planner = Planner::new(baseline, &self.scope, &self.actions);
+        let mut cases = Vec::new();
+        for kind in trial.requests.keys().filter(|kind| is_repeated_lookup(trial, kind)) {
+            let is_planned = self.singles.iter().any(|fault| {
+                fault.awaits_lookup() && fault.process == kind.process && fault.request == kind.api
+            });
+            if !is_planned {
+                let ranked = planner.singles(kind, &[Position::Middle]);
+                cases.extend(ranked.into_iter().map(|entry| entry.case));
+            }
+        }
+        self.singles.extend(cases.iter().map(|case| case.faults[0].clone()));
+        cases.retain(|case| self.allows(case));
+        cases
+    }
+
+    /// Returns the cases for a topic that the application wrote only after some faults, such as a
+    /// dead-letter topic.
+    pub fn follow_ups(&self, faults: &[Fault], kind: &RequestKind) -> Vec<Case> {
+        let mut cases = Vec::new();
+        for action in [ServerError, HoldAll] {
+            let mut faults = faults.to_vec();
+            faults.push(fault_at(kind, action, Before));
+            if action == HoldAll && self.actions.contains(&Kill) {
+                faults.push(early_kill(&kind.process));
+            }
+            cases.push(Case::optional(faults));
+        }
+        cases.retain(|case| self.allows(case));
+        cases
+    }
+}
+
+fn is_at_data(fault: &Fault) -> bool {
+    fault.call.is_some() || DATA_APIS.iter().any(|api| fault.request == *api)
+}
+
+fn fault_at(kind: &RequestKind, action: Action, when: When) -> Fault {
+    let topic = kind.topic.as_ref().map(ToString::to_string);
+    Fault { topic, ..Fault::new(action, &kind.process, when, kind.api) }
+}
+
+fn early_kill(process: &str) -> Fault {
+    Fault { after_inputs: 1, ..Fault::new(Kill, process, When::EarlyCommit, Api::OffsetCommit) }
+}
+
+struct Planner<'a> {
+    baseline: &'a Baseline,
+    actions: &'a [Action],
+    scope: &'a Scope,
+    pace: Pace,
+    main_calls: Vec<CallGroup<'a>>,
+    locks: Locks<'a>,
+}
+
+impl<'a> Planner<'a> {
+    fn new(baseline: &'a Baseline, scope: &'a Scope, actions: &'a [Action]) -> Planner<'a> {
+        Planner {
+            baseline,
+            actions,
+            scope,
+            pace: Pace::of(baseline),
+            main_calls: main_calls(baseline),
+            locks: Locks::of(&baseline.history),
+        }
+    }
+
+    fn single_faults(&self, omitted: &mut Vec<String>) -> Vec<Ranked> {
+        let mut ranked = self.calls(omitted);
+        for kind in self.baseline.history.requests.keys() {
+            if self.is_bookkeeping(kind) {
+                ranked.extend(self.at_bookkeeping(kind));
+            } else {
+                ranked.extend(self.singles(kind, self.positions(kind)));
+            }
+        }
+        ranked
+    }
+
+    /// Returns the cases in which something happens while requests are delayed or fail.
+    fn pairs(&self) -> Vec<Ranked> {
+        let outputs = self.baseline.history.requests.keys().filter(|kind| kind.api == Api::Produce);
+        let mut ranked: Vec<Ranked> = outputs.flat_map(|kind| self.delayed_outputs(kind)).collect();
+        for process in self.processes() {
+            ranked.extend(self.deploys_during_outages(process).into_iter().map(Ranked::listed));
+            ranked.extend(self.delayed_failovers(process).into_iter().map(Ranked::listed));
+        }
+        ranked
+    }
+
+    /// Returns the cases that begin with unusual input.
+    fn input_cases(&self, omitted: &mut Vec<String>) -> Vec<Case> {
+        let mut cases: Vec<Case> =
+            self.processes().into_iter().flat_map(|process| self.in_backlogs(process)).collect();
+        if self.scope.has_any(&[Class::Load, Class::Deploys, Class::Crashes]) {
+            cases.extend(self.load_cases(omitted));
+        }
+        cases.extend(self.outages_in_large_backlogs());
+        cases.extend(self.record_cases(omitted));
+        cases
+    }
+
+    fn carries_data(&self, kind: &RequestKind) -> bool {
+        kind.topic.as_ref().is_some_and(|topic| {
+            self.baseline.history.has_tokens(topic)
+                || bookkeeping::is_state_topic(topic)
+                || self.baseline.judged.contains(&Destination::Topic(topic.clone()))
+        })
+    }
+
+    fn is_bookkeeping(&self, kind: &RequestKind) -> bool {
+        let Some(topic) = &kind.topic else { return false };
+        let is_waived = self.baseline.scope.waives_output(&Destination::Topic(topic.clone()));
+        (is_waived || bookkeeping::is_topic(topic)) && !self.carries_data(kind)
+    }
+
+    /// Returns whether a kind of request ended soon after the first inputs, as the last writes of a
+    /// start do. A round cannot count on it.
+    fn has_ceased(&self, kind: &RequestKind) -> bool {
+        kind.api == Api::Produce
+            && !self.carries_data(kind)
+            && self.baseline.history.requests[kind] < steady_since(self.baseline)
+    }
+
+    fn at_position(&self, fault: Fault, position: Position) -> Fault {
+        let after_inputs = match position {
+            Position::Startup => 0,
+            Position::First => 1,
+            Position::Middle | Position::Last => self.pace.middle(),
+        };
+        let mut topic = fault.topic.clone();
+        if fault.request == Api::Metadata && fault.action == RetriableError {
+            // Only a request that names a topic can get an error.
+            let requests = self.baseline.history.requests.keys();
+            let named = requests
+                .filter(|request| request.process == fault.process && request.topic.is_some());
+            let first = named.min_by_key(|kind| kind.api != Api::Fetch);
+            topic = first.and_then(|kind| kind.topic.as_deref()).map(str::to_owned);
+        }
+        Fault { after_inputs, topic, last: position == Position::Last, ..fault }
+    }
+
+    fn can_commit_early(&self, process: &str) -> bool {
+        let mut commits =
+            self.baseline.history.commits.iter().filter(|commit| commit.transactional_id.is_none());
+        self.actions.contains(&Kill)
+            && (commits.any(|commit| commit.by.process() == process && commit.offset > 0)
+                || self.baseline.history.reads_changes(process))
+    }
+
+    fn works_without_commits(&self, process: &str) -> bool {
+        !self.baseline.commits(process) || self.baseline.history.inputs[0].submission.is_some()
+    }
+
+    const fn is_simulated(&self) -> bool {
+        self.baseline.history.clock.is_simulated()
+    }
+
+    /// Returns the requests of one API that every round has, those for judged topics first.
+    fn steady_requests(&self, process: &str, api: Api) -> Vec<&RequestKind> {
+        let history = &self.baseline.history;
+        let mut kinds: Vec<&RequestKind> = (history.requests.keys())
+            .filter(|kind| kind.process == process && kind.api == api && is_steady(history, kind))
+            .filter(|kind| !self.has_ceased(kind) && !self.is_bookkeeping(kind))
+            .collect();
+        kinds.sort_by_key(|kind| {
+            let topic = kind.topic.clone().map(Destination::Topic);
+            topic.is_none_or(|topic| !self.baseline.judged.contains(&topic))
+        });
+        kinds
+    }
+
+    /// Returns a fault at the first of some APIs that a process uses.
+    fn at_first_of(&self, process: &str, apis: &[Api], action: Action) -> Option<Fault> {
+        let kind = apis.iter().flat_map(|api| self.steady_requests(process, *api)).next()?;
+        Some(fault_at(kind, action, if kind.api == Api::Fetch { After } else { Before }))
+    }
+
+    fn processes(&self) -> BTreeSet<&str> {
+        let senders = self.baseline.history.requests.keys().map(|kind| &*kind.process);
+        senders.chain(self.main_calls.iter().map(|group| group.process)).collect()
+    }
+}
+
+/// Checks a fault of a replay file.
+pub fn validate(processes: &[&str], fault: &Fault) -> Result<(), InvalidFault> {
+    if !processes.contains(&fault.process.as_str()) {
+        return Err(InvalidFault::Process(fault.process.clone()));
+    }
+    fault.parse().map(drop)
+}
