@@ -49,12 +49,6 @@ pub enum InvalidFault {
     Range { key: &'static str, min: usize, max: usize },
 }
 
-impl From<InvalidFault> for String {
-    fn from(error: InvalidFault) -> String {
-        error.to_string()
-    }
-}
-
 impl Fault {
     pub fn parse(&self) -> Result<ParsedFault, InvalidFault> {
         self.check_values()?;
