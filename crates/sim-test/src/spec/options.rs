@@ -159,8 +159,8 @@ pub struct Spec {
     /// A shell command that clears the sink before each trial.
     #[arg(long, value_name = "COMMAND", help_heading = "Other sinks")]
     pub reset: Option<String>,
-    /// How long an idle application may still deliver a committed input [default: 10m with the
-    /// simulated clock, and 4s with the real one; less if only a dead instance had it].
+    /// How long to wait for a missing output before its input counts as lost [default: 10m with the
+    /// simulated clock, and about 4s with the real one].
     #[arg(long, value_name = "TIME", help_heading = "Search")]
     pub idle: Option<String>,
     /// The number of trials at a time [default: as many as the CPU allows].
