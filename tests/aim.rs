@@ -9,7 +9,7 @@ use seedlog::time::{Duration, Instant};
 use seedlog_sim::Simulation;
 use seedlog_sim::command::{execute, finish, record, replay};
 use seedlog_sim::run::{Recording, Run, Verdict};
-use seedlog_sim::scenario::Scenario;
+use seedlog_sim::scenario::{ExtendedScenario, Scenario};
 use seedlog_sim::scenario::script::{Action, ProcessAct};
 
 use crate::released::sim_in;
@@ -53,6 +53,38 @@ fn the_command_that_a_sweep_prints_reproduces_its_run() {
         let command = run["repro"].as_str().unwrap().strip_prefix("sim ").unwrap();
         assert_eq!(json(&sim_in(&folder, &format!("{command} --json")).1)["digest"], run["digest"]);
     }
+}
+
+const WORKERS: &str = r#"# No record is skipped.
+consumer.session.timeout.ms = 6000
+group = { commit = "sync", workers = 4, work = "1ms..15ms", position = "highest" }
+fault = [{ kind = "crash", target = "consumer", every = "4s..7s", for = "1s", count = 1 }]
+phases.safety = "8s"
+claims.skipped = 0
+"#;
+
+#[test]
+fn a_sweep_aims_at_early_commits_only_where_that_applies() {
+    let overrides = |text: &str, seed| {
+        ExtendedScenario::parse("s.toml", text, &[]).unwrap().in_sweep(seed).overrides.join(" ")
+    };
+    assert_eq!(overrides(WORKERS, 0), "aim=true aim-early-commits=true");
+    assert_eq!(overrides(WORKERS, 3), "");
+    assert_eq!(overrides(ORDERS, 0), "aim=true");
+    assert_eq!(overrides(&format!("{WORKERS}aim-early-commits = false"), 0), "aim=true");
+    assert_eq!(parse(WORKERS, &[]).in_sweep(0).overrides, ["aim=true"]);
+}
+
+#[test]
+fn an_extension_is_recorded_or_rejected_but_never_ignored() {
+    let scenario = ExtendedScenario::parse("s.toml", WORKERS, &[]).unwrap().in_sweep(1);
+    let (report, recording) = seedlog_sim::execute::record_extended(&scenario, WORKERS.into(), 1);
+    assert!(report.repro.ends_with("--set aim=true --set aim-early-commits=true"));
+    assert_ne!(report.digest, execute(&parse(WORKERS, &["aim=true"]), 1).digest);
+    let recording = Recording::parse("run.toml", &recording.print()).unwrap();
+    assert_eq!(recording.extended_scenario().unwrap().extensions(), scenario.extensions());
+    let error = Scenario::parse("s.toml", WORKERS, &recording.overrides).unwrap_err();
+    assert_eq!(error.key, "aim-early-commits");
 }
 
 #[test]

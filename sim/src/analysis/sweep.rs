@@ -1,15 +1,14 @@
 //! Runs one seed of a sweep, for `sim sweep` and for the library.
 
-use std::sync::Arc;
 
 use crate::delivery::Note;
 use crate::run::{Report, Verdict};
-use crate::scenario::Scenario;
+use crate::scenario::ExtendedScenario;
 
 /// The run that counts for a seed.
 pub struct SeedResult {
     /// The scenario that reproduces it.
-    pub scenario: Arc<Scenario>,
+    pub scenario: ExtendedScenario,
     pub report: Report,
     /// Whether it replaces an aimed run that was undecided.
     pub is_fallback: bool,
@@ -22,9 +21,9 @@ pub struct SeedResult {
 /// unsafe settings, a claim that could not be judged may hide a loss, so only a missed `require` is
 /// replaced then.
 pub fn run_seed(
-    original: &Arc<Scenario>,
+    original: &ExtendedScenario,
     seed: u64,
-    run: impl Fn(&Arc<Scenario>) -> Option<Report>,
+    run: impl Fn(&ExtendedScenario) -> Option<Report>,
 ) -> Option<SeedResult> {
     let scenario = original.in_sweep(seed);
     let report = run(&scenario)?;
@@ -33,7 +32,7 @@ pub fn run_seed(
         let has_missed = original.require.iter().any(|it| report.count(&it.name) < it.at_least);
         if has_missed || unaimed.notes.iter().all(|note| note.kind != Note::UNSAFE) {
             return Some(SeedResult {
-                scenario: Arc::clone(original),
+                scenario: original.clone(),
                 report: unaimed,
                 is_fallback: true,
             });

@@ -43,8 +43,8 @@ struct Recovery {
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn command(args: &CrashesArgs) -> Result<u8, String> {
-    let (scenario, seed) = execute::load(&args.selector)?;
-    let mut run = Run::new(&scenario, seed, true);
+    let (scenario, seed) = execute::load_selected(&args.selector)?;
+    let mut run = Run::extended(&scenario, seed, true);
     let steps = writes_by_step(run.clone())?;
     let all = steps.last().copied().unwrap_or(0);
     let (first, end) = args.writes.map_or((0, all), |writes| (writes.first, writes.end.min(all)));

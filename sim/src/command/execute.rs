@@ -13,15 +13,21 @@ use super::output::{CommandReport, FileError, Output};
 use super::print;
 use super::progress::finish_with_bar;
 use crate::run::{Recording, Run};
-use crate::scenario::Scenario;
+use crate::scenario::{ExtendedScenario, Scenario};
 use crate::scenario::starter::read_scenario;
 use crate::scenario::text::read_file;
 
-/// Loads the scenario of a run, and returns it with the seed.
+/// Loads the scenario of a run without its extensions, and returns it with the seed.
 ///
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn load(selector: &RunSelector) -> Result<(Arc<Scenario>, u64), String> {
+    let (scenario, seed) = load_selected(selector)?;
+    Ok((Arc::clone(scenario.base()), seed))
+}
+
+/// Loads the scenario of a run with its extensions, and returns it with the seed.
+pub fn load_selected(selector: &RunSelector) -> Result<(ExtendedScenario, u64), String> {
     load_file(&selector.scenario, &selector.set, selector.seed)
 }
 
@@ -33,7 +39,7 @@ pub fn load_file(
     path: &Path,
     set: &[String],
     seed: Option<u64>,
-) -> Result<(Arc<Scenario>, u64), String> {
+) -> Result<(ExtendedScenario, u64), String> {
     let mut scenarios = load_all(std::slice::from_ref(&path), set)?;
     let scenario = scenarios.pop().expect("there is one scenario per path");
     let seed = seed.unwrap_or(scenario.seed);
@@ -44,9 +50,9 @@ pub fn load_file(
 ///
 /// # Errors
 /// Returns a one-line message for the user.
-pub fn load_all(paths: &[impl AsRef<Path>], set: &[String]) -> Result<Vec<Arc<Scenario>>, String> {
-    let load = |path: &Path| match Scenario::load(path, set) {
-        Ok(scenario) => Ok(Arc::new(scenario)),
+pub fn load_all(paths: &[impl AsRef<Path>], set: &[String]) -> Result<Vec<ExtendedScenario>, String> {
+    let load = |path: &Path| match ExtendedScenario::load(path, set) {
+        Ok(scenario) => Ok(scenario),
         Err(_) if path.is_file() && read(path, "").is_ok_and(|it| Recording::is_one(&it)) => {
             let file = path.display();
             Err(format!("{file}: is a recording; use `sim replay`, or pass its scenario instead"))
@@ -89,19 +95,19 @@ pub fn create(path: &Path) -> Result<File, String> {
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn command(args: &RunArgs) -> Result<u8, String> {
-    let (scenario, seed) = load(&args.selector)?;
+    let (scenario, seed) = load_selected(&args.selector)?;
     let report = match &args.record {
         Some(path) => {
             let text = read_scenario(&args.selector.scenario).map_err(|error| error.to_string())?;
             let mut file = create(path)?;
-            let (report, recording) = record(&scenario, text, seed);
+            let (report, recording) = record_extended(&scenario, text, seed);
             let written = file.write_all(recording.print().as_bytes());
             written.map_err(|error| format!("{}: {error}", path.display()))?;
             report
         }
-        None => finish_with_bar(Run::new(&scenario, seed, !args.no_checks)),
+        None => finish_with_bar(Run::extended(&scenario, seed, !args.no_checks)),
     };
-    let again = || Run::new(&scenario, seed, true);
+    let again = || Run::extended(&scenario, seed, true);
     let text = if args.json {
         // The text of a violation needs a second run.
         String::new()

@@ -16,8 +16,8 @@ use crate::world::Seed;
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn command(args: &ForkArgs) -> Result<u8, String> {
-    let (scenario, seed) = execute::load(&args.selector)?;
-    let mut run = Run::new(&scenario, seed, true);
+    let (scenario, seed) = execute::load_selected(&args.selector)?;
+    let mut run = Run::extended(&scenario, seed, true);
     if args.branches.end - args.branches.first == 1 {
         run.narrate();
     }

@@ -2,7 +2,6 @@
 //! run.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use super::cli::{ReportArgs, RunSelector};
 use super::shrink::{self, Failure, MIN_REPRODUCED, VALIDATION_SEEDS};
@@ -75,7 +74,7 @@ fn rows<T: Send>(
 /// Runs a scenario file with its own seed.
 fn run(path: &Path, set: &[String]) -> Result<Report, String> {
     let (scenario, seed) = execute::load_file(path, set, None)?;
-    Ok(execute(&scenario, seed))
+    Ok(execute::execute_extended(&scenario, seed))
 }
 
 fn scenarios(folder: &Path) -> Result<String, String> {
@@ -141,7 +140,7 @@ fn repros(folder: &Path) -> Result<String, String> {
         let selector = RunSelector { scenario: path.into(), seed: None, set: Vec::new() };
         let recording = shrink::load_or_record(&selector)?;
         let (report, size) = shrink::measure(&recording);
-        let scenario = Arc::new(recording.scenario().map_err(|error| error.to_string())?);
+        let scenario = recording.extended_scenario().map_err(|error| error.to_string())?;
         let failure = Failure::of(&report).filter(|_| Path::new(&recording.file) == path);
         let repro_count = failure.map(|failure| shrink::repro_count(&scenario, &failure, 1));
         let row = format!(

@@ -110,6 +110,6 @@ pub fn load_or_record(selector: &RunSelector) -> Result<Recording, String> {
         let recording = recording.and_then(|it| it.scenario().map(|_| it));
         return recording.map_err(|error| error.to_string());
     }
-    let (scenario, seed) = execute::load(selector)?;
-    Ok(execute::record(&scenario, text, seed).1)
+    let (scenario, seed) = execute::load_selected(selector)?;
+    Ok(execute::record_extended(&scenario, text, seed).1)
 }

@@ -1,9 +1,8 @@
 //! The message of a failed test, and the files that it names.
 
 use std::fmt::Write as _;
-use std::sync::Arc;
 
-use seedlog_sim_run::execute::record;
+use seedlog_sim_run::execute::record_extended;
 use seedlog_sim_run::print::unwrapped_row as row;
 
 use super::Simulation;
@@ -12,7 +11,7 @@ use crate::analysis::explain::{LINES, Options, explain, page};
 use crate::analysis::shrink::{Effort, Failure, pinned};
 use crate::app::duration;
 use crate::run::Report;
-use crate::scenario::Scenario;
+use crate::scenario::ExtendedScenario;
 use crate::scenario::starter::read_scenario;
 
 /// The lines that follow the explanation.
@@ -21,14 +20,14 @@ const FOOTER_LINES: usize = 3;
 /// Shrinks a failed run, and writes its page and its scenario. Returns the text for the test.
 pub fn describe(
     simulation: &Simulation,
-    scenario: &Arc<Scenario>,
+    scenario: &ExtendedScenario,
     report: &Report,
 ) -> Result<String, String> {
     let time = env_var("SHRINK").map(|time| duration(&time)).transpose();
     let time =
         time.map_err(|reason| format!("SHRINK: {reason}"))?.unwrap_or(simulation.shrink_time);
     let text = read_scenario(&simulation.file).map_err(|error| error.to_string())?;
-    let (_, whole) = record(scenario, text, report.seed);
+    let (_, whole) = record_extended(scenario, text, report.seed);
     let mut effort = Effort::new(None, time);
     effort.threshold = 1;
     let (shrinks, lines) = (!time.is_zero(), LINES - FOOTER_LINES);

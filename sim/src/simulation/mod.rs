@@ -20,7 +20,7 @@ use crate::analysis::sweep::{SeedResult, run_seed};
 use crate::app::{AppKind, AppTable, Feed, HostSetup, ProcessorKind, Registry};
 use crate::check::{ExpectedOutputs, Invariant};
 use crate::run::{Format, Report, Run, Trace, Verdict};
-use crate::scenario::Scenario;
+use crate::scenario::{ExtendedScenario, Scenario};
 use seedlog_sim_run::execute::{finish, trace};
 use seedlog_sim_run::print::{out as print_out, report as print_report};
 
@@ -221,9 +221,9 @@ impl Simulation {
     /// # Panics
     /// Panics if it cannot be read, does not use an addition, or has an expected output that cannot
     /// be checked.
-    fn scenario(&self) -> Arc<Scenario> {
-        let scenario = match Scenario::load_with(&self.file, &self.overrides, &self.registry) {
-            Ok(scenario) => Arc::new(scenario),
+    fn scenario(&self) -> ExtendedScenario {
+        let scenario = match ExtendedScenario::load_with(&self.file, &self.overrides, &self.registry) {
+            Ok(scenario) => scenario,
             Err(error) => panic!("{error}"),
         };
         for (added, name) in &self.added {
@@ -254,7 +254,7 @@ impl Simulation {
     /// Panics if the scenario cannot be read.
     #[must_use]
     pub fn run(&self, seed: u64) -> Report {
-        self.finish(Run::new(&self.scenario(), seed, true))
+        self.finish(Run::extended(&self.scenario(), seed, true))
     }
 
     /// Runs one seed and passes every event to `write`, in the format of `sim trace`.
@@ -266,7 +266,8 @@ impl Simulation {
     }
 
     /// Returns the report of the first seed whose run does not hold. The seeds first run as in
-    /// [`Simulation::run`]. If all hold, those that a sweep aims run again with `aim = true`.
+    /// [`Simulation::run`]. If all hold, those that a sweep aims run again with `aim = true`,
+    /// and with `aim-early-commits = true` where that applies.
     ///
     /// # Panics
     /// Panics if the range is empty or the scenario cannot be read.
@@ -291,13 +292,13 @@ impl Simulation {
         let scenario = self.scenario();
         let mut first = None;
         for seed in seeds {
-            let run = |scenario: &Arc<Scenario>| self.finish(Run::new(scenario, seed, true));
+            let run = |scenario: &ExtendedScenario| self.finish(Run::extended(scenario, seed, true));
             let result = if is_sweep {
                 run_seed(&scenario, seed, |it| Some(run(it))).expect("the run is never canceled")
             } else {
                 SeedResult {
                     report: run(&scenario),
-                    scenario: Arc::clone(&scenario),
+                    scenario: scenario.clone(),
                     is_fallback: false,
                 }
             };
@@ -350,8 +351,8 @@ impl Simulation {
     }
 
     /// Runs a report's seed again, and returns an error message if the result differs.
-    fn nondeterminism(&self, scenario: &Arc<Scenario>, report: &Report) -> Option<String> {
-        let other = self.finish(Run::new(scenario, report.seed, true));
+    fn nondeterminism(&self, scenario: &ExtendedScenario, report: &Report) -> Option<String> {
+        let other = self.finish(Run::extended(scenario, report.seed, true));
         let same = (&report.digest, report.events, &report.findings)
             == (&other.digest, other.events, &other.findings);
         (!same).then(|| {
@@ -382,8 +383,8 @@ fn is_sweep(seeds: &Range<u64>) -> bool {
     seeds.end.saturating_sub(seeds.start) > 1
 }
 
-fn traced(scenario: &Arc<Scenario>, seed: u64, write: impl FnMut(&str)) -> Report {
-    let mut run = Run::new(scenario, seed, true);
+fn traced(scenario: &ExtendedScenario, seed: u64, write: impl FnMut(&str)) -> Report {
+    let mut run = Run::extended(scenario, seed, true);
     run.watch.trace = Some(Trace::new(0, u64::MAX, Format::Text, Vec::new()));
     trace(run, u64::MAX, write)
 }

@@ -26,6 +26,8 @@ use super::workload::WorkloadSettings;
 use crate::app::{AppTable, FeedTable};
 
 /// A cluster, a workload, faults, and the claim that they test.
+///
+/// [`ExtendedScenario`](super::ExtendedScenario) adds the settings that have no field here.
 #[derive(Clone, Debug)]
 pub struct Scenario {
     /// The file name without its extension.

@@ -17,12 +17,12 @@ use super::conflict::check_conflicts;
 use super::draw::DrawnSetting;
 use super::drawn::try_all;
 use super::environment::{clock, disk, network};
+use super::extended::{ExtendedScenario, Extensions};
 use super::fault_budget::fault_budget;
 use super::faults::faults;
 use super::group::GroupWork;
 use super::include;
 use super::model::Scenario;
-use super::notes::Notes;
 use super::phases::phases;
 use super::quota::quotas;
 use super::read::{Table, suggestion, u32_of};
@@ -69,19 +69,21 @@ impl Scenario {
         overrides: &[String],
         registry: &Registry,
     ) -> Result<Scenario, Error> {
-        let mut text = Text::parse_scenario(file, text, overrides)?;
-        let notes = include::resolve(&mut text)?;
-        reject_unsimulated(&text)?;
-        Scenario::read(&text, notes, overrides, registry)
+        Scenario::read(file, text, overrides, registry, Extensions::read_aim).map(ExtendedScenario::into_base)
     }
 
-    /// Reads the sections of a scenario whose settings are normalized.
+    /// Normalizes the settings of a scenario, and reads its sections.
     fn read(
-        text: &Text,
-        notes: Notes,
+        file: &str,
+        text: &str,
         overrides: &[String],
         registry: &Registry,
-    ) -> Result<Scenario, Error> {
+        read_extensions: fn(&mut Table<'_>) -> Result<Extensions, Error>,
+    ) -> Result<ExtendedScenario, Error> {
+        let mut text = Text::parse_scenario(file, text, overrides)?;
+        let notes = include::resolve(&mut text)?;
+        let text = &text;
+        reject_unsimulated(text)?;
         let mut root = Table::root(text);
         root.take("include");
         let mut cluster = cluster(&mut root)?;
@@ -107,11 +109,12 @@ impl Scenario {
             servers::configs(&mut root, text, &cluster, is_wide(&topics))?;
         let (phases, has_liveness) = phases(&mut root)?;
         let (require, limits) = requirements(&mut root, &workload)?;
+        let extensions = read_extensions(&mut root)?;
         let scenario = Scenario {
             name: stem(&text.file),
             file: Arc::clone(&text.file),
             claim: text.claim.clone(),
-            overrides: aim::overrides(&mut root, overrides)?,
+            overrides: aim::overrides(extensions.aim, overrides),
             seed: root.number("seed", 0, u64::MAX)?.unwrap_or(1),
             broker,
             controller,
@@ -149,9 +152,9 @@ impl Scenario {
             topics,
             workload,
         };
-        let scenario = validate(scenario, root, text)?;
-        let liveness = if has_liveness { phases.liveness } else { scenario.recovery_time() };
-        Ok(Scenario { phases: super::Phases { liveness, ..scenario.phases }, ..scenario })
+        let mut scenario = validate(scenario, root, text)?;
+        scenario.phases.liveness = if has_liveness { phases.liveness } else { scenario.recovery_time() };
+        Ok(ExtendedScenario { base: Arc::new(scenario), extensions })
     }
 
     /// Loads a scenario file, or a starter by its name.
@@ -171,14 +174,45 @@ impl Scenario {
         overrides: &[String],
         registry: &Registry,
     ) -> Result<Scenario, Error> {
-        let file = path.display().to_string();
-        let text = read_source(path)?;
-        if text.trim().is_empty() {
-            let fix = "start it with a comment that states its claim";
-            return Err(Error::new(file, "", "the scenario is empty", fix));
-        }
-        Scenario::parse_with(&file, &text, overrides, registry)
+        Scenario::parse_with(&path.display().to_string(), &read_text(path)?, overrides, registry)
     }
+}
+
+impl ExtendedScenario {
+    /// Parses a scenario from text. `file` is the name to show in errors.
+    ///
+    /// # Errors
+    /// Returns the first error, with its location and a suggested fix.
+    pub fn parse(file: &str, text: &str, overrides: &[String]) -> Result<Self, Error> {
+        Scenario::read(file, text, overrides, &Registry::current(), Extensions::read)
+    }
+
+    /// Loads a scenario file, or a starter by its name.
+    ///
+    /// # Errors
+    /// If the scenario cannot be read or is invalid.
+    pub fn load(path: &Path, overrides: &[String]) -> Result<Self, Error> {
+        Self::load_with(path, overrides, &Registry::current())
+    }
+
+    /// Loads a scenario that can use the application and feed kinds in `registry`.
+    ///
+    /// # Errors
+    /// See [`ExtendedScenario::load`].
+    pub fn load_with(path: &Path, overrides: &[String], registry: &Registry) -> Result<Self, Error> {
+        let file = path.display().to_string();
+        Scenario::read(&file, &read_text(path)?, overrides, registry, Extensions::read)
+    }
+}
+
+/// Returns the text of a scenario file or a starter, which must not be empty.
+fn read_text(path: &Path) -> Result<String, Error> {
+    let text = read_source(path)?;
+    if text.trim().is_empty() {
+        let fix = "start it with a comment that states its claim";
+        return Err(Error::new(path.display(), "", "the scenario is empty", fix));
+    }
+    Ok(text)
 }
 
 fn stem(file: &str) -> String {

@@ -5,12 +5,11 @@ mod guarantees;
 mod levels;
 mod verdicts;
 
-use std::sync::Arc;
 
-use seedlog_sim_cluster::scenario::Scenario;
+use seedlog_sim_cluster::scenario::ExtendedScenario;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 
-use crate::execute::execute;
+use crate::execute::execute_extended;
 use crate::run::{Report, Verdict};
 
 /// Runs a scenario that consists of these lines.
@@ -21,8 +20,8 @@ fn run(lines: &str) -> Report {
 fn run_with(lines: &str, overrides: &[String]) -> Report {
     let text = format!("# Records are there.\n{lines}");
     let scenario =
-        Scenario::parse("s.toml", &text, overrides).unwrap_or_else(|error| panic!("{error}"));
-    execute(&Arc::new(scenario), 1)
+        ExtendedScenario::parse("s.toml", &text, overrides).unwrap_or_else(|error| panic!("{error}"));
+    execute_extended(&scenario, 1)
 }
 
 /// Returns the count and cause of the only statement about a harm.

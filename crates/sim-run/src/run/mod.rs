@@ -50,7 +50,7 @@ use std::sync::Arc;
 use seedlog::time::{Duration, Instant, millis};
 use seedlog_sim_cluster::cluster::{self, Cluster, Process, Timer, View};
 use seedlog_sim_cluster::scenario::script::{Action, Condition, ProcessAct, Role};
-use seedlog_sim_cluster::scenario::{Error, Scenario};
+use seedlog_sim_cluster::scenario::{Error, ExtendedScenario, Extensions, Scenario};
 use seedlog_sim_conformance::Conformance;
 use seedlog_sim_world::{Fault, Lifecycle, ProcessId, Seed, Stepped, World};
 
@@ -128,6 +128,7 @@ pub struct Run {
     pub workload: Workload,
     pub faults: Faults,
     pub decisions: Decisions,
+    extensions: Extensions,
     aimed: Option<Box<aimed::Aimed>>,
     metadata: Metadata,
     links: LinkFaults,
@@ -162,8 +163,14 @@ impl Run {
     /// Creates a run before its first event, with all checkers or with none.
     #[must_use]
     pub fn new(scenario: &Arc<Scenario>, seed: u64, with_checkers: bool) -> Self {
+        Run::extended(&scenario.into(), seed, with_checkers)
+    }
+
+    /// Creates a run of a scenario with its extensions. See [`Run::new`].
+    #[must_use]
+    pub fn extended(extended: &ExtendedScenario, seed: u64, with_checkers: bool) -> Self {
         let seed = Seed(seed);
-        let scenario = scenario.drawn_by(seed);
+        let scenario = extended.base().drawn_by(seed);
         let (mut world, cluster) = cluster::build(&scenario, seed);
         if scenario.is_wide() {
             world.set_self_checks(Some(WIDE_SELF_CHECKS));
@@ -186,7 +193,8 @@ impl Run {
             watch,
             faults: Faults::new(&scenario, seed),
             decisions: Decisions::default(),
-            aimed: None,
+            extensions: extended.extensions().clone(),
+aimed: None,
             metadata: Metadata::default(),
             links: LinkFaults::new(config.network),
             held: HeldMessages::default(),
@@ -207,8 +215,8 @@ impl Run {
     /// # Errors
     /// Fails if the recorded scenario cannot be parsed.
     pub fn replaying(recording: Recording, delays: Option<u64>) -> Result<Run, Error> {
-        let scenario = recording.scenario()?;
-        let mut run = Run::new(&Arc::new(scenario), recording.seed, true);
+        let scenario = recording.extended_scenario()?;
+        let mut run = Run::extended(&scenario, recording.seed, true);
         run.faults.sources.clear();
         run.faults.atlas_on = recording.atlas_on;
         for (at, _) in &recording.decisions {

@@ -94,7 +94,7 @@ fn tables(recording: &Recording) -> Result<BTreeMap<String, Table>, Error> {
     for mut table in script::drawn(recording)?.tables {
         match &*table.name {
             "fault" | "fault-budget" => continue,
-            "" => table.remove(&["aim", "swarm", "require"]),
+            "" => table.remove(&["aim", "aim-early-commits", "swarm", "require"]),
             "network" => table.keys.retain(|(key, _)| key == "delay"),
             "phases" => table.remove(&["safety"]),
             "workload" => table.remove(&["automatic"]),

@@ -59,7 +59,7 @@ pub fn scripted(small: &Recording) -> Result<Draft, Error> {
 /// Removes the random faults and workload, and the requirements that depend on them.
 fn remove_randomness(draft: &mut Draft, small: &Recording, run: &Run) {
     draft.tables.retain(|table| !["fault", "fault-budget"].contains(&&*table.name));
-    draft.tables[0].remove(&["aim", "swarm", "require"]);
+    draft.tables[0].remove(&["aim", "aim-early-commits", "swarm", "require"]);
     let limits = run.scenario.limits.iter().map(|it| format!("{} <= {}", it.name, it.at_most));
     let limits: Vec<String> = limits.map(|limit| quoted(&limit)).collect();
     if !limits.is_empty() {

@@ -11,7 +11,7 @@ use super::failure::Failure;
 use crate::analysis::execute;
 use crate::check::rule;
 use crate::run::{Finding, Phase, Recording, Run, Verdict};
-use crate::scenario::Scenario;
+use crate::scenario::ExtendedScenario;
 use crate::world::Seed;
 
 const TYPICAL_PROCESSES: u64 = 9;
@@ -92,16 +92,16 @@ impl<'a> Goal<'a> {
     }
 
     /// Parses a draft. Returns `None` if it is not a valid scenario.
-    pub fn scenario(&self, draft: &Draft, overrides: &[String]) -> Option<Arc<Scenario>> {
+    pub fn scenario(&self, draft: &Draft, overrides: &[String]) -> Option<ExtendedScenario> {
         let text = self.text(draft, 0, "");
-        Scenario::parse(&self.recording.file, &text, overrides).ok().map(Arc::new)
+        ExtendedScenario::parse(&self.recording.file, &text, overrides).ok()
     }
 
-    pub fn begin(&self, scenario: &Arc<Scenario>, trial: RunVariant) -> Run {
+    pub fn begin(&self, scenario: &ExtendedScenario, trial: RunVariant) -> Run {
         if let RunVariant::Seed(seed) = trial {
-            return Run::new(scenario, seed, true);
+            return Run::extended(scenario, seed, true);
         }
-        let mut run = Run::new(scenario, self.recording.seed, true);
+        let mut run = Run::extended(scenario, self.recording.seed, true);
         if let Some(delays) = self.recording.delays {
             run.world.set_timed_delays(Seed(delays));
         }

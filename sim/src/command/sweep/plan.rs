@@ -1,19 +1,18 @@
 //! Lists the runs of a sweep in order.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::command::cli::{Shard, SweepArgs};
 use crate::command::execute;
-use crate::scenario::Scenario;
+use crate::scenario::{ExtendedScenario, Scenario};
 use crate::scenario::starter::read_scenario;
 use crate::world::Digest;
 
 /// One run of a sweep.
 pub struct Job {
-    pub scenario: Arc<Scenario>,
+    pub scenario: ExtendedScenario,
     pub seed: u64,
     pub position: SweepPosition,
 }
@@ -54,7 +53,7 @@ pub fn jobs(args: &SweepArgs, shard: Shard) -> Result<Vec<Job>, String> {
         let index = usize::try_from(run / seeds).expect("a scenario index fits usize");
         let position = SweepPosition { id, run, runs, zoo: index >= first_zoo };
         Job {
-            scenario: Arc::clone(&scenarios[index]),
+            scenario: scenarios[index].clone(),
             seed: first.wrapping_add(run % seeds),
             position,
         }

@@ -11,11 +11,11 @@ use crate::run::{Format, Run, Trace};
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn command(args: &TraceArgs) -> Result<u8, String> {
-    let (scenario, seed) = execute::load(&args.selector)?;
+    let (scenario, seed) = execute::load_selected(&args.selector)?;
     if args.from > args.to {
         return Err(format!("--from {} is after --to {}: nothing to print", args.from, args.to));
     }
-    let mut run = Run::new(&scenario, seed, true);
+    let mut run = Run::extended(&scenario, seed, true);
     if let Some(unknown) = args.only.iter().find(|name| run.world.find(name).is_none()) {
         let known: Vec<String> =
             run.cluster.everybody().map(|process| run.cluster.who(process).to_string()).collect();

@@ -34,7 +34,8 @@ const TABLES: [(&str, &str, &str); 16] = [
 /// Returns the keys of a table, from the error message for an unknown key.
 fn keys(header: &str, needs: &str) -> Vec<String> {
     let text = format!("{header}\n{needs}\n{} = 1\n", "q".repeat(60));
-    let error = parse(&text).expect_err("the key is unknown");
+    let error = crate::scenario::ExtendedScenario::parse("s.toml", &text, &[]);
+    let error = error.expect_err("the key is unknown").to_string();
     let (_, keys) = error.split_once("unknown key; one of: ").unwrap_or_else(|| panic!("{error}"));
     keys.split(", ").map(str::to_owned).collect()
 }
@@ -88,7 +89,7 @@ fn every_top_level_key_is_covered_by_these_tests() {
         "defects",
         "violates",
         "swarm",
-        "aim",
+        "aim", "aim-early-commits",
         "conformance",
         "require",
         "client",

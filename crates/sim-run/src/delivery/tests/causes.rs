@@ -15,7 +15,7 @@ fn assert_fixed(lines: &str, claim: &str, cause: &str, detail: &str, fix: &str) 
     assert_eq!(report.fixes()[0].set.join(" "), fix);
     for other in &report.fixes()[1..] {
         let text = format!("# A.\n{lines}");
-        let scenario = super::Scenario::parse("s.toml", &text, &other.set);
+        let scenario = super::ExtendedScenario::parse("s.toml", &text, &other.set);
         assert!(scenario.is_ok(), "{other:?}: {scenario:?}");
     }
     let fixed = run_with(lines, &report.fixes()[0].set);
@@ -287,6 +287,7 @@ claims.topics.out.duplicated = 0"#);
 fn an_aimed_crash_interrupts_short_work_below_the_highest_offset() {
     let lines = r#"
 aim = true
+aim-early-commits = true
 consumer.session.timeout.ms = 6000
 group = { commit = "sync", workers = 4, work = "1ms..15ms", position = "highest" }
 fault = [{ kind = "crash", target = "consumer", every = "4s..7s", for = "1s", count = 1 }]

@@ -6,14 +6,12 @@
 use seedlog::message::Api;
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_cluster::scenario::script::Role;
-use seedlog_sim_cluster::scenario::{CommitMode, CommitPosition, FaultKind, Target};
+use seedlog_sim_cluster::scenario::{CommitMode, FaultKind, Target};
 
 use super::risk::{Exposure, Risk};
 use super::{Aim, Context, PendingFault, State};
 
 const COMMIT: Risk = Risk::AwaitedResponse(Api::OffsetCommit);
-/// With longer work, a crash after any commit is likely to interrupt a record that it covers.
-const SHORT_WORK: Duration = Duration::from_secs(1);
 /// How long before the record is finished the member crashes. A late crash lets the commit arrive.
 const MARGIN: Duration = Duration::from_micros(1);
 
@@ -22,10 +20,7 @@ impl Context<'_> {
     /// meet one by chance.
     pub(super) fn needs_early_commit(&self, source: usize) -> bool {
         let settings = &self.survivors.faults.sources[source].settings;
-        let Some(group) = &self.survivors.view.scenario.group else { return false };
-        group.workers.is_some_and(|pool| pool.count > 1 && pool.position == CommitPosition::Highest)
-            && group.work.high() < SHORT_WORK
-            && self.is_claimed(COMMIT)
+self.extensions.aim_early_commits == Some(true) && self.survivors.view.scenario.has_rare_early_commits()
             && matches!(settings.kind, FaultKind::Crash | FaultKind::Power)
             && matches!(settings.target, Target::Consumer | Target::Client | Target::Anyone)
     }

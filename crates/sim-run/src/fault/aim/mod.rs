@@ -22,7 +22,7 @@ mod target;
 
 use seedlog::rng::Rng;
 use seedlog::time::{Duration, Instant};
-use seedlog_sim_cluster::scenario::Scenario;
+use seedlog_sim_cluster::scenario::{Extensions, Scenario};
 use seedlog_sim_cluster::scenario::script::Action;
 use seedlog_sim_world::{ProcessId, Seed};
 
@@ -86,6 +86,7 @@ pub(crate) struct ReadyFault {
 /// The state of the run, and the actions that it must execute.
 pub(crate) struct Context<'a> {
     pub survivors: Survivors<'a>,
+    pub extensions: &'a Extensions,
     pub risks: &'a RiskMonitor,
     /// Returns whether the hold with this name has messages.
     pub is_holding: &'a dyn Fn(&str) -> bool,
