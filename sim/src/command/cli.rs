@@ -13,23 +13,12 @@ use super::test::TestArgs;
 use crate::scenario::Client;
 use crate::value::parse_duration;
 
-/// Run a simulated Kafka-compatible cluster under faults, and check what happens to your records.
-///
-/// The simulation is deterministic: the same scenario and seed always give the same run.
-///
-/// Exit codes: 0 all properties held; 1 a property was violated; 2 invalid usage or scenario; 3
-/// undecided (the run did not exercise what its scenario requires); 101 panic, reported with its
-/// seed; 130 interrupted by Ctrl-C.
 #[derive(Parser, Debug)]
-#[command(name = "sim", version, propagate_version = true, after_help = GETTING_STARTED)]
+#[command(name = "sim", version, propagate_version = true)]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,
 }
-
-const GETTING_STARTED: &str = "Start with `sim run consumer-crash`. Then try `sim test -h` for \
-    your application, and `sim check FILE...` for your configuration files. `sim new` lists the \
-    other built-in scenarios.";
 
 #[derive(Subcommand, Debug)]
 pub enum Command {
@@ -94,7 +83,7 @@ pub enum Command {
     #[command(after_help = "Examples:\n  sim serve --port 9092 --topic orders:6\n  \
                             sim serve my-scenario.toml --claim lost=0 --record run.rec")]
     Serve(ServeArgs),
-    /// Inject a fault into the cluster of `sim serve`, wait for a condition, or print its report.
+    /// Inject a fault into `sim serve`, wait for a condition, or print its report.
     ///
     /// `sim do --list` shows the named faults and the rules, and `sim script` the actions and
     /// conditions. Exits with 2 if a command fails, with 3 if a wait times out, and otherwise with
@@ -187,7 +176,7 @@ pub enum Command {
     /// has no violation.
     #[command(after_help = "Example:\n  sim explain my-scenario.toml --seed 42 --html why.html")]
     Explain(ExplainArgs),
-    /// Fork a run at an event, continue each branch with different timing, and count the results.
+    /// Fork a run at an event into branches with different timing, and count the results.
     ///
     /// All branches get the same faults, but different network and disk delays. Exit codes are
     /// those of `sim sweep`.
@@ -202,13 +191,16 @@ pub enum Command {
     /// log data survives, and whether the next batch is torn. The server then restarts, the cluster
     /// heals, and the usual end-of-run checks apply. Exit codes are those of `sim run`.
     #[command(after_help = "Example:\n  sim crashes my-scenario.toml --writes 100")]
+    #[command(hide = true)]
     Crashes(CrashesArgs),
     /// Measure the simulator's speed, and how quickly a sweep finds failures.
     ///
     /// `sim bench first-failure` compares the CPU time until a failure with aimed and with unaimed
     /// faults. Its part `first-failure/bugs` takes several minutes, and runs only if it is named.
+    #[command(hide = true)]
     Bench(BenchArgs),
     /// Regenerate the Markdown reports in `reports/` (for contributors).
+    #[command(hide = true)]
     Report(ReportArgs),
     /// Print the reference for scenario files, scripts and invariants.
     Script,
@@ -548,6 +540,9 @@ pub struct CheckArgs {
     #[arg(long, value_name = "NAME=VALUE")]
     pub var: Vec<String>,
     /// The client library [default: librdkafka if a file has its settings, otherwise java].
+    ///
+    /// It selects that library's defaults. Settings that your code computes are not read; use
+    /// `sim test` for those.
     #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(Client::NAMES))]
     pub client: Option<String>,
     /// Check only these topics [default: one topic for each distinct configuration].

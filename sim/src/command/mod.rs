@@ -9,6 +9,7 @@ mod diff;
 mod execute;
 mod explain;
 mod fork;
+mod help;
 mod init;
 mod log;
 mod new;
@@ -57,7 +58,7 @@ pub fn main() -> ExitCode {
 }
 
 fn parse(words: &[OsString]) -> Result<Cli, clap::Error> {
-    let command = Cli::command().mut_subcommand("test", test_help::with_details);
+    let command = help::with_groups(Cli::command()).mut_subcommand("test", test_help::with_details);
     Cli::from_arg_matches(&command.try_get_matches_from(words)?)
 }
 
