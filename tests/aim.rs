@@ -9,8 +9,8 @@ use seedlog::time::{Duration, Instant};
 use seedlog_sim::Simulation;
 use seedlog_sim::command::{execute, finish, record, replay};
 use seedlog_sim::run::{Recording, Run, Verdict};
-use seedlog_sim::scenario::{ExtendedScenario, Scenario};
 use seedlog_sim::scenario::script::{Action, ProcessAct};
+use seedlog_sim::scenario::{ExtendedScenario, Scenario};
 
 use crate::released::sim_in;
 

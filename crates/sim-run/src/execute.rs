@@ -121,7 +121,11 @@ pub fn record(scenario: &Arc<Scenario>, text: String, seed: u64) -> (Report, Rec
 
 /// Records a run of a scenario with its extensions. See [`record`].
 #[must_use]
-pub fn record_extended(scenario: &ExtendedScenario, text: String, seed: u64) -> (Report, Recording) {
+pub fn record_extended(
+    scenario: &ExtendedScenario,
+    text: String,
+    seed: u64,
+) -> (Report, Recording) {
     let mut run = Run::extended(scenario, seed, true);
     run.record();
     let (report, checkpoints) = observe(&mut run);

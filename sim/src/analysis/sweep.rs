@@ -1,6 +1,5 @@
 //! Runs one seed of a sweep, for `sim sweep` and for the library.
 
-
 use crate::delivery::Note;
 use crate::run::{Report, Verdict};
 use crate::scenario::ExtendedScenario;

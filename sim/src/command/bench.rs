@@ -3,21 +3,19 @@
 use std::io::stdout;
 
 use super::cli::BenchArgs;
+use super::error::{CommandError, OptionError};
 use crate::bench;
 
 /// Runs `sim bench`.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &BenchArgs) -> Result<u8, String> {
+pub fn command(args: &BenchArgs) -> Result<u8, CommandError> {
     if let Some(unknown) = args
         .workloads
         .iter()
         .find(|filter| !bench::workloads().any(|workload| workload.contains(filter.as_str())))
     {
         let known: Vec<&str> = bench::workloads().collect();
-        return Err(format!("unknown workload {unknown:?}; one of: {}", known.join(", ")));
+        return Err(OptionError::UnknownWorkload { name: unknown.clone(), known }.into());
     }
-    bench::run(&args.workloads, args.json, &mut stdout()).map_err(|error| error.to_string())?;
+    bench::run(&args.workloads, args.json, &mut stdout()).map_err(CommandError::Stdout)?;
     Ok(0)
 }

@@ -7,6 +7,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use seedlog::time::Duration;
 
 use super::control::DoArgs;
+use super::error::ValueError;
 use super::init::InitArgs;
 use super::serve::ServeArgs;
 use super::test::TestArgs;
@@ -614,15 +615,14 @@ pub struct ForkArgs {
     pub jobs: Option<u16>,
 }
 
-pub(super) fn duration(text: &str) -> Result<Duration, String> {
-    parse_duration(text).ok_or_else(|| format!("{text:?} is not a duration; write it like 60s"))
+pub(super) fn duration(text: &str) -> Result<Duration, ValueError> {
+    parse_duration(text).ok_or_else(|| ValueError::Duration(text.into()))
 }
 
-fn count_or_range(text: &str) -> Result<Seeds, String> {
+fn count_or_range(text: &str) -> Result<Seeds, ValueError> {
     match text.parse::<u64>() {
         Ok(end @ 1..) => Ok(Seeds { first: 0, end }),
-        Ok(0) | Err(_) => seeds(text)
-            .map_err(|_| format!("{text:?} is not a count or a range; write it like 100 or 7..8")),
+        Ok(0) | Err(_) => seeds(text).map_err(|_| ValueError::CountOrRange(text.into())),
     }
 }
 
@@ -633,12 +633,12 @@ pub struct Seeds {
     pub end: u64,
 }
 
-pub(super) fn number(text: &str) -> Result<u64, String> {
-    text.parse().map_err(|_| format!("expected a whole number from 0 to {}", u64::MAX))
+pub(super) fn number(text: &str) -> Result<u64, ValueError> {
+    text.parse().map_err(|_| ValueError::Number)
 }
 
-fn seeds(text: &str) -> Result<Seeds, String> {
-    let error = || format!("{text:?} is not a range of seeds; write it like 0..200");
+fn seeds(text: &str) -> Result<Seeds, ValueError> {
+    let error = || ValueError::Seeds(text.into());
     let (first, end) = text.split_once("..").ok_or_else(error)?;
     let number = |text: &str| text.trim().parse::<u64>().map_err(|_| error());
     let seeds = Seeds { first: number(first)?, end: number(end)? };
@@ -660,8 +660,8 @@ pub enum ShardChoice {
     Auto(Option<u64>),
 }
 
-pub fn shard(text: &str) -> Result<ShardChoice, String> {
-    let error = || format!("{text:?} is not a shard; write it like 1/8, auto or auto/8");
+pub fn shard(text: &str) -> Result<ShardChoice, ValueError> {
+    let error = || ValueError::Shard(text.into());
     let number = |text: &str| text.trim().parse().ok().filter(|it| *it > 0_u64).ok_or_else(error);
     match text.split_once('/') {
         None if text == "auto" => Ok(ShardChoice::Auto(None)),
@@ -681,7 +681,7 @@ mod tests {
     fn ranges_and_shards_are_parsed_or_rejected() {
         assert_eq!(seeds("0..200"), Ok(Seeds { first: 0, end: 200 }));
         assert!(seeds("5..5").is_err());
-        assert!(seeds("x").unwrap_err().contains("0..200"));
+        assert!(seeds("x").unwrap_err().to_string().contains("0..200"));
         assert_eq!(shard("2/8"), Ok(ShardChoice::Given(Shard { index: 1, count: 8 })));
         assert_eq!(shard("auto/8"), Ok(ShardChoice::Auto(Some(8))));
         assert!(shard("auto/0").is_err());

@@ -41,9 +41,30 @@ pub struct DoArgs {
     pub json: bool,
 }
 
+const ADDRESS_HINT: &str = "use the control address that `sim serve` printed";
+
+#[derive(Debug, thiserror::Error)]
+pub enum ControlError {
+    #[error("no server is running; start one with `sim serve`, or pass --control")]
+    NoServer,
+    #[error("several servers are running; pass --control with one of: {}", .0.join(", "))]
+    SeveralServers(Vec<String>),
+    #[error("{address}: {source}; {ADDRESS_HINT}")]
+    Unreachable { address: String, source: std::io::Error },
+    #[error("{address} is not a control API; {ADDRESS_HINT}")]
+    NotControlApi { address: String },
+    #[error("the server has no cluster")]
+    NoCluster,
+    #[error("the server has several clusters; pass --cluster with one of: {}", .0.join(", "))]
+    SeveralClusters(Vec<String>),
+    /// The server responded with this error.
+    #[error("{0}")]
+    Rejected(String),
+}
+
 /// Returns the host and port of the control API.
 #[expect(clippy::disallowed_methods, reason = "the variable stands for an option")]
-fn address(args: &DoArgs) -> Result<String, String> {
+fn address(args: &DoArgs) -> Result<String, ControlError> {
     let variable = std::env::var(CONTROL_VARIABLE).ok().filter(|it| !it.is_empty());
     if let Some(given) = args.control.clone().or(variable) {
         let address = given.trim_start_matches("http://").trim_end_matches('/');
@@ -53,11 +74,8 @@ fn address(args: &DoArgs) -> Result<String, String> {
     let running: Vec<String> = discovery::running().iter().map(ToString::to_string).collect();
     match &running[..] {
         [only] => Ok(only.clone()),
-        [] => Err("no server is running; start one with `sim serve`, or pass --control".into()),
-        _ => Err(format!(
-            "several servers are running; pass --control with one of: {}",
-            running.join(", ")
-        )),
+        [] => Err(ControlError::NoServer),
+        _ => Err(ControlError::SeveralServers(running)),
     }
 }
 
@@ -67,7 +85,7 @@ fn request(
     path: &str,
     body: Option<Value>,
     timeout: Duration,
-) -> Result<(u16, Value), String> {
+) -> Result<(u16, Value), ControlError> {
     let (method, body) = body.map_or(("GET", String::new()), |body| ("POST", body.to_string()));
     let exchange = || -> std::io::Result<String> {
         let mut stream = TcpStream::connect(&*address.to_socket_addrs()?.collect::<Vec<_>>())?;
@@ -78,33 +96,29 @@ fn request(
         let mut response = String::new();
         stream.read_to_string(&mut response).map(|_| response)
     };
-    let hint = "use the control address that `sim serve` printed";
-    let response = exchange().map_err(|error| format!("{address}: {error}; {hint}"))?;
+    let response = exchange()
+        .map_err(|source| ControlError::Unreachable { address: address.into(), source })?;
     let parsed = response.split_once("\r\n\r\n").and_then(|(head, body)| {
         Some((head.split(' ').nth(1)?.parse().ok()?, serde_json::from_str(body).ok()?))
     });
-    parsed.ok_or_else(|| format!("{address} is not a control API; {hint}"))
+    parsed.ok_or_else(|| ControlError::NotControlApi { address: address.into() })
 }
 
 /// Returns the ID of the cluster that a command without `--cluster` is for.
-fn default_cluster(address: &str) -> Result<String, String> {
+fn default_cluster(address: &str) -> Result<String, ControlError> {
     let (_, list) = request(address, "/clusters", None, Duration::ZERO)?;
     let ids = list["clusters"].as_array().into_iter().flatten().filter_map(|it| it["id"].as_str());
     match &ids.collect::<Vec<&str>>()[..] {
         [id] | [id @ "1", ..] => Ok((*id).into()),
-        [] => Err(list["error"].as_str().unwrap_or("the server has no cluster").into()),
-        ids => Err(format!(
-            "the server has several clusters; pass --cluster with one of: {}",
-            ids.join(", ")
-        )),
+        [] => Err(list["error"]
+            .as_str()
+            .map_or(ControlError::NoCluster, |error| ControlError::Rejected(error.into()))),
+        ids => Err(ControlError::SeveralClusters(ids.iter().map(ToString::to_string).collect())),
     }
 }
 
 /// Runs the commands. Returns the exit code of the last report, or 3 if a wait timed out.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &DoArgs) -> Result<u8, String> {
+pub fn command(args: &DoArgs) -> Result<u8, ControlError> {
     if args.list {
         print::out(seedlog_sim_live::REFERENCE);
         return Ok(0);
@@ -127,7 +141,7 @@ pub fn command(args: &DoArgs) -> Result<u8, String> {
             request(&address, &format!("/clusters/{cluster}{route}"), body, args.timeout)?;
         if let Some(error) = result["error"].as_str() {
             if status != 408 {
-                return Err(error.into());
+                return Err(ControlError::Rejected(error.into()));
             }
             eprintln!("sim: {error}");
             return Ok(Verdict::Undecided.exit_code());

@@ -7,6 +7,7 @@ use std::sync::Mutex;
 use seedlog::machine::{Effect, LogName};
 
 use super::cli::CrashesArgs;
+use super::error::{CommandError, OptionError};
 use super::progress::{INTERRUPTED, bar, catch_ctrl_c, is_interrupted};
 use super::{execute, parallel, print};
 use crate::run::{Line, Report, Run, Verdict};
@@ -39,17 +40,14 @@ struct Recovery {
 }
 
 /// Runs `sim crashes`, and returns the exit code of the worst verdict.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &CrashesArgs) -> Result<u8, String> {
+pub fn command(args: &CrashesArgs) -> Result<u8, CommandError> {
     let (scenario, seed) = execute::load_selected(&args.selector)?;
     let mut run = Run::extended(&scenario, seed, true);
     let steps = writes_by_step(run.clone())?;
     let all = steps.last().copied().unwrap_or(0);
     let (first, end) = args.writes.map_or((0, all), |writes| (writes.first, writes.end.min(all)));
     if first >= end {
-        return Err(format!("--writes: out of range; the run has writes 0..{all}"));
+        return Err(OptionError::WritesOutOfRange { writes: all }.into());
     }
     if args.image.is_some() && end - first == 1 {
         run.narrate();
@@ -76,30 +74,27 @@ pub fn command(args: &CrashesArgs) -> Result<u8, String> {
 }
 
 /// Returns the total number of writes after each step of the run.
-fn writes_by_step(mut run: Run) -> Result<Vec<u64>, String> {
+fn writes_by_step(mut run: Run) -> Result<Vec<u64>, CommandError> {
     let mut writes = Vec::new();
     let report = execute::advance(&mut run, |run| {
         writes.push(run.world.writes());
         true
     });
     if report.is_red() {
-        return Err(format!("the run fails even without a crash; see `{}`", report.repro));
+        return Err(CommandError::FailsWithoutCrash { repro: report.repro });
     }
     if !run.has_booted() {
-        return Err(format!("even without a crash {}; see `{}`", report.why, report.repro));
+        return Err(CommandError::DoesNotBoot { reason: report.why, repro: report.repro });
     }
     Ok(writes.split_off(1))
 }
 
 /// Tests crashes before one write of the run's next step.
-fn recoveries(run: &Run, write: u64, args: &CrashesArgs) -> Result<Vec<Recovery>, String> {
+fn recoveries(run: &Run, write: u64, args: &CrashesArgs) -> Result<Vec<Recovery>, CommandError> {
     let first = recover(run.clone(), CrashPoint { write, image: args.image.unwrap_or(0) }, args);
     let others = match args.image {
         Some(image) if image >= first.images => {
-            return Err(format!(
-                "--image {image}: out of range; write {write} has images 0..{}",
-                first.images
-            ));
+            return Err(OptionError::ImageOutOfRange { image, write, images: first.images }.into());
         }
         Some(_) => Vec::new(),
         None => other_images(write, first.images, args.images),

@@ -3,16 +3,14 @@
 use std::collections::VecDeque;
 
 use super::cli::DiffArgs;
+use super::error::CommandError;
 use super::execute::first_difference;
 use super::{execute, print};
 use crate::run::{Format, Run, Trace};
 use crate::scenario::ExtendedScenario;
 
 /// Steps both runs together, and compares their digests after every event.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &DiffArgs) -> Result<u8, String> {
+pub fn command(args: &DiffArgs) -> Result<u8, CommandError> {
     let (one, seed) = execute::load_file(&args.one, &args.set, args.seed)?;
     let mut set = args.set.clone();
     set.extend(args.other_set.iter().cloned());
@@ -42,7 +40,10 @@ const SEARCH_EVENTS: u64 = 10_000;
 
 /// Returns the first event at which the traces differ, and the end of both traces. The digests can
 /// differ earlier, because a trace omits details of each event.
-fn first_trace_difference(runs: [(&ExtendedScenario, u64); 2], event: u64) -> (u64, [Vec<String>; 2]) {
+fn first_trace_difference(
+    runs: [(&ExtendedScenario, u64); 2],
+    event: u64,
+) -> (u64, [Vec<String>; 2]) {
     let from = event.saturating_sub(CONTEXT_EVENTS);
     let mut runs = runs.map(|(scenario, seed)| {
         let mut run = Run::extended(scenario, seed, true);

@@ -9,37 +9,35 @@ use std::sync::Arc;
 pub use seedlog_sim_run::execute::*;
 
 use super::cli::{RunArgs, RunSelector};
+use super::error::{CommandError, RecordingError};
 use super::output::{CommandReport, FileError, Output};
 use super::print;
 use super::progress::finish_with_bar;
 use crate::run::{Recording, Run};
-use crate::scenario::{ExtendedScenario, Scenario};
 use crate::scenario::starter::read_scenario;
 use crate::scenario::text::read_file;
+use crate::scenario::{ExtendedScenario, Scenario};
 
 /// Loads the scenario of a run without its extensions, and returns it with the seed.
 ///
 /// # Errors
 /// Returns a one-line message for the user.
 pub fn load(selector: &RunSelector) -> Result<(Arc<Scenario>, u64), String> {
-    let (scenario, seed) = load_selected(selector)?;
+    let (scenario, seed) = load_selected(selector).map_err(|error| error.to_string())?;
     Ok((Arc::clone(scenario.base()), seed))
 }
 
 /// Loads the scenario of a run with its extensions, and returns it with the seed.
-pub fn load_selected(selector: &RunSelector) -> Result<(ExtendedScenario, u64), String> {
+pub fn load_selected(selector: &RunSelector) -> Result<(ExtendedScenario, u64), CommandError> {
     load_file(&selector.scenario, &selector.set, selector.seed)
 }
 
 /// Loads a scenario with overrides, and returns it with the seed.
-///
-/// # Errors
-/// Returns a one-line message for the user.
 pub fn load_file(
     path: &Path,
     set: &[String],
     seed: Option<u64>,
-) -> Result<(ExtendedScenario, u64), String> {
+) -> Result<(ExtendedScenario, u64), CommandError> {
     let mut scenarios = load_all(std::slice::from_ref(&path), set)?;
     let scenario = scenarios.pop().expect("there is one scenario per path");
     let seed = seed.unwrap_or(scenario.seed);
@@ -47,17 +45,16 @@ pub fn load_file(
 }
 
 /// Loads scenarios with overrides. Prints each setting that is not applied as given, once.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn load_all(paths: &[impl AsRef<Path>], set: &[String]) -> Result<Vec<ExtendedScenario>, String> {
+pub fn load_all(
+    paths: &[impl AsRef<Path>],
+    set: &[String],
+) -> Result<Vec<ExtendedScenario>, CommandError> {
     let load = |path: &Path| match ExtendedScenario::load(path, set) {
         Ok(scenario) => Ok(scenario),
-        Err(_) if path.is_file() && read(path, "").is_ok_and(|it| Recording::is_one(&it)) => {
-            let file = path.display();
-            Err(format!("{file}: is a recording; use `sim replay`, or pass its scenario instead"))
+        Err(_) if path.is_file() && read_file(path, "").is_ok_and(|it| Recording::is_one(&it)) => {
+            Err(RecordingError::NotAScenario { file: path.display().to_string() }.into())
         }
-        Err(error) => Err(error.to_string()),
+        Err(error) => Err(CommandError::Scenario(error)),
     };
     let scenarios = paths.iter().map(|path| load(path.as_ref())).collect::<Result<Vec<_>, _>>()?;
     let mut printed = BTreeSet::new();
@@ -74,35 +71,21 @@ pub fn load_all(paths: &[impl AsRef<Path>], set: &[String]) -> Result<Vec<Extend
     Ok(scenarios)
 }
 
-/// Reads a text file.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn read(path: &Path, hint: &str) -> Result<String, String> {
-    read_file(path, hint).map_err(|error| error.to_string())
-}
-
 /// Creates an output file. Call it before the run, so that an invalid path fails early.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn create(path: &Path) -> Result<File, String> {
-    File::create(path).map_err(|error| FileError::unwritable(path, error).into())
+pub fn create(path: &Path) -> Result<File, FileError> {
+    File::create(path).map_err(|error| FileError::unwritable(path, error))
 }
 
 /// Runs `sim run`.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &RunArgs) -> Result<u8, String> {
+pub fn command(args: &RunArgs) -> Result<u8, CommandError> {
     let (scenario, seed) = load_selected(&args.selector)?;
     let report = match &args.record {
         Some(path) => {
-            let text = read_scenario(&args.selector.scenario).map_err(|error| error.to_string())?;
+            let text = read_scenario(&args.selector.scenario)?;
             let mut file = create(path)?;
             let (report, recording) = record_extended(&scenario, text, seed);
             let written = file.write_all(recording.print().as_bytes());
-            written.map_err(|error| format!("{}: {error}", path.display()))?;
+            written.map_err(|error| CommandError::io(path, error))?;
             report
         }
         None => finish_with_bar(Run::extended(&scenario, seed, !args.no_checks)),
@@ -119,5 +102,5 @@ pub fn command(args: &RunArgs) -> Result<u8, String> {
         print::report(&report, &around(again(), &report))
     };
     let output = Output { json: args.json, ..Output::default() };
-    output.write(CommandReport::new(report.verdict, text, report.json()))
+    Ok(output.write(CommandReport::new(report.verdict, text, report.json()))?)
 }

@@ -4,6 +4,7 @@ use seedlog_sim_live::SessionReport;
 use seedlog_sim_test::Outcome;
 
 use super::cli::{ExplainArgs, Seeds};
+use super::error::{CommandError, RecordingError};
 use super::output::{CommandReport, Output};
 use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
 use super::shrink::{self, word};
@@ -17,15 +18,10 @@ use crate::run::{Run, shell_word};
 const SEEDS: u64 = 40;
 
 /// Explains why a run fails, or what happened in a run that holds.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &ExplainArgs) -> Result<u8, String> {
+pub fn command(args: &ExplainArgs) -> Result<u8, CommandError> {
     if seedlog_sim_live::recording::is_recording(&args.selector.scenario) {
-        let file = word(&args.selector.scenario);
-        return Err(format!(
-            "{file} is a recording of `sim serve`; run `sim replay {file} --html FILE`"
-        ));
+        let file = args.selector.scenario.display().to_string();
+        return Err(RecordingError::ExplainOfServed { file }.into());
     }
     let whole = shrink::load_or_record(&args.selector)?;
     let output = Output { html: args.html.as_deref(), ..Output::default() };

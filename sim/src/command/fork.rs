@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use super::cli::ForkArgs;
+use super::error::{CommandError, OptionError};
 use super::progress::{INTERRUPTED, bar, catch_ctrl_c, is_interrupted};
 use super::{execute, parallel, print};
 use crate::analysis::explain::run_branches;
@@ -12,10 +13,7 @@ use crate::scenario::script::condition::condition;
 use crate::world::Seed;
 
 /// Runs all branches, and returns the exit code of the worst verdict.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &ForkArgs) -> Result<u8, String> {
+pub fn command(args: &ForkArgs) -> Result<u8, CommandError> {
     let (scenario, seed) = execute::load_selected(&args.selector)?;
     let mut run = Run::extended(&scenario, seed, true);
     if args.branches.end - args.branches.first == 1 {
@@ -74,23 +72,21 @@ pub fn command(args: &ForkArgs) -> Result<u8, String> {
 }
 
 /// Advances the run to the fork point.
-fn advance(run: &mut Run, args: &ForkArgs) -> Result<(), String> {
+fn advance(run: &mut Run, args: &ForkArgs) -> Result<(), OptionError> {
     let when = args.when.as_deref().map(|text| condition(&run.cluster.names(), text));
-    let when = when.transpose().map_err(|reason| format!("--when: {reason}; see `sim script`"))?;
+    let when = when.transpose().map_err(|reason| OptionError::InvalidCondition { reason })?;
     let arrived = execute::caught(|| match &when {
         Some(when) => while !run.holds(when) && run.step() {},
         None => while run.world.events() < args.at && run.step() {},
     });
     if arrived.is_err() || run.is_over() {
         let when = args.when.as_deref().map(|when| format!("--when {}", shell_word(when)));
-        let (location, events) = (when.unwrap_or(format!("--at {}", args.at)), run.world.events());
-        return Err(format!("{location}: the run ends before that point, at event {events}"));
+        let option = when.unwrap_or(format!("--at {}", args.at));
+        return Err(OptionError::ForkAfterEnd { option, events: run.world.events() });
     }
     let is_random = matches!(run.phase(), Phase::Safety { .. }) && run.scenario.steps.is_empty();
     if args.lasts.is_some() && !is_random {
-        return Err("--for: no random faults are active at the fork point; omit --for, or fork a \
-             scenario without a script after its cluster has started"
-            .into());
+        return Err(OptionError::NoRandomFaults);
     }
     Ok(())
 }

@@ -6,6 +6,7 @@ use clap::Args;
 use seedlog_sim_init::{Options, Written, init};
 use serde_json::Value;
 
+use super::error::CommandError;
 use super::output::{CommandReport, Output, warn};
 use super::progress;
 use super::test::{DEFAULT_FILE, with_console};
@@ -21,17 +22,14 @@ pub struct InitArgs {
 }
 
 /// Writes the file, and returns the exit code of an undecided test if it needs an edit.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &InitArgs) -> Result<u8, String> {
+pub fn command(args: &InitArgs) -> Result<u8, CommandError> {
     let path = Path::new(DEFAULT_FILE);
     let written = match with_console(args.verbose, |console| init(path, &args.options, console)) {
         Err(_) if progress::is_interrupted() => {
             warn("sim: interrupted; no file was written");
             return Ok(progress::INTERRUPTED);
         }
-        result => result.map_err(|error| error.to_string())?,
+        result => result?,
     };
     let files = [vec![DEFAULT_FILE.into()], written.other_files].concat().join(" and ");
     let is_complete = written.marked_line.is_none() && written.disabled_key.is_none();
@@ -46,5 +44,5 @@ pub fn command(args: &InitArgs) -> Result<u8, String> {
     let Written { text, starts, .. } = written;
     let text = format!("\n{text}\nwrote:   {files}\nstarts:  {starts}\nnext:    {next}\n");
     let output = Output { json: false, junit: None, html: None };
-    output.write(CommandReport::new(verdict, text, Value::Null))
+    Ok(output.write(CommandReport::new(verdict, text, Value::Null))?)
 }

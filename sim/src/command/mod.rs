@@ -6,6 +6,7 @@ mod cli;
 mod control;
 mod crashes;
 mod diff;
+mod error;
 mod execute;
 mod explain;
 mod fork;
@@ -83,43 +84,48 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
             return Err(one_line(&error.to_string()));
         }
     };
-    match cli.command {
-        Command::Check(args) => check::command(&args).map_err(|error| error.to_string()),
-        Command::Run(args) => execute::command(&args),
+    dispatch(cli.command).map_err(|error| error.to_string())
+}
+
+/// Runs a command and returns its exit code.
+fn dispatch(command: Command) -> Result<u8, Box<dyn std::error::Error>> {
+    Ok(match command {
+        Command::Check(args) => check::command(&args)?,
+        Command::Run(args) => execute::command(&args)?,
         Command::Init(args) => {
             log::open();
-            init::command(&args)
+            init::command(&args)?
         }
         Command::Test(args) => {
             log::open();
-            test::command(&args)
+            test::command(&args)?
         }
-        Command::Serve(args) => serve::command(&args),
-        Command::Do(args) => control::command(&args),
-        Command::New(args) => new::command(&args),
-        Command::Sweep(args) => sweep::command(&args),
-        Command::Merge(args) => sweep::merge::command(&args),
-        Command::Crashes(args) => crashes::command(&args),
-        Command::Trace(args) => trace::command(&args),
-        Command::Diff(args) => diff::command(&args),
-        Command::Replay(args) => replay::command(&args),
-        Command::Shrink(args) => shrink::command(&args),
-        Command::Explain(args) => explain::command(&args),
-        Command::Fork(args) => fork::command(&args),
-        Command::Bench(args) => bench::command(&args),
-        Command::Report(args) => report::command(&args),
+        Command::Serve(args) => serve::command(&args)?,
+        Command::Do(args) => control::command(&args)?,
+        Command::New(args) => new::command(&args)?,
+        Command::Sweep(args) => sweep::command(&args)?,
+        Command::Merge(args) => sweep::merge::command(&args)?,
+        Command::Crashes(args) => crashes::command(&args)?,
+        Command::Trace(args) => trace::command(&args)?,
+        Command::Diff(args) => diff::command(&args)?,
+        Command::Replay(args) => replay::command(&args)?,
+        Command::Shrink(args) => shrink::command(&args)?,
+        Command::Explain(args) => explain::command(&args)?,
+        Command::Fork(args) => fork::command(&args)?,
+        Command::Bench(args) => bench::command(&args)?,
+        Command::Report(args) => report::command(&args)?,
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "sim", &mut script);
             print::out(&String::from_utf8_lossy(&script));
-            Ok(0)
+            0
         }
         Command::Script => {
             print::out(crate::scenario::REFERENCE);
             print::out(&invariants());
-            Ok(0)
+            0
         }
-    }
+    })
 }
 
 /// Formats the table of all checks and their codes.

@@ -6,21 +6,19 @@ use std::io::{ErrorKind, Write as _};
 use std::path::Path;
 
 use super::cli::NewArgs;
+use super::error::CommandError;
 use super::output::FileError;
 use super::print;
 use crate::run::shell_word;
 use crate::scenario::starter::Starter;
 
 /// Runs `sim new`.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &NewArgs) -> Result<u8, String> {
+pub fn command(args: &NewArgs) -> Result<u8, CommandError> {
     let Some(name) = &args.name else {
         print::out(&listed());
         return Ok(0);
     };
-    let starter = Starter::named(name).map_err(|error| error.to_string())?;
+    let starter = Starter::named(name)?;
     let file = args.file.clone().unwrap_or_else(|| starter.file().into());
     if file.as_os_str() == "-" {
         print::out(starter.text);
@@ -48,15 +46,16 @@ fn listed() -> String {
 }
 
 /// Writes a new file. An existing one is not overwritten.
-fn write(path: &Path, starter: &Starter) -> Result<(), String> {
-    let message = |error: std::io::Error| {
+fn write(path: &Path, starter: &Starter) -> Result<(), FileError> {
+    let written =
+        File::create_new(path).and_then(|mut file| file.write_all(starter.text.as_bytes()));
+    written.map_err(|error| {
         if error.kind() == ErrorKind::AlreadyExists {
-            return format!("{}: already exists; pass a different file name", path.display());
+            FileError::Exists(path.into())
+        } else {
+            FileError::unwritable(path, error)
         }
-        FileError::unwritable(path, error).into()
-    };
-    let mut file = File::create_new(path).map_err(message)?;
-    file.write_all(starter.text.as_bytes()).map_err(message)
+    })
 }
 
 #[cfg(test)]
@@ -69,8 +68,8 @@ mod tests {
         let name = format!("sim-{}-starter.toml", std::process::id());
         let path = std::env::temp_dir().join(name);
         for starter in Starter::ALL {
-            assert_eq!(write(&path, starter), Ok(()));
-            let message = write(&path, starter).expect_err("the file exists");
+            write(&path, starter).expect("the file is new");
+            let message = write(&path, starter).expect_err("the file exists").to_string();
             assert!(message.ends_with("already exists; pass a different file name"), "{message}");
             assert_eq!(std::fs::read_to_string(&path).expect("the file is readable"), starter.text);
             std::fs::remove_file(&path).expect("the file exists");

@@ -9,6 +9,7 @@ use seedlog_recording::{RecordedEffect, Replay, Setup, Step, Unreadable};
 use serde_json::{Value, json};
 
 use super::cli::ReplayArgs;
+use super::error::RecordingError;
 use super::execute::{caught, why_panicked};
 use super::print;
 use crate::run::{Verdict, shorten};
@@ -28,17 +29,12 @@ struct Incarnation {
 
 /// Feeds the recorded inputs to the node's state machine, one incarnation at a time, and reports
 /// where the effects differ from the recording.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &ReplayArgs) -> Result<u8, String> {
-    let file = args.recording.display();
+pub fn command(args: &ReplayArgs) -> Result<u8, RecordingError> {
+    let file = args.recording.display().to_string();
     if args.delays.is_some() {
-        return Err(format!(
-            "--delays: {file} is a recording of a real node, whose timing cannot be changed"
-        ));
+        return Err(RecordingError::DelaysOfNode { file });
     }
-    let unreadable = |error: Unreadable| format!("{file}: {error}");
+    let unreadable = |source| RecordingError::Unreadable { file: file.clone(), source };
     let mut replay = Replay::open(&args.recording).map_err(unreadable)?;
     let (mut verdict, mut starts) = (Verdict::Held, Vec::new());
     while let Some(incarnation) = replay_incarnation(&mut replay, args).map_err(unreadable)? {

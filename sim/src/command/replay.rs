@@ -4,40 +4,32 @@ use seedlog_recording::is_recording;
 pub use seedlog_sim_run::replay::{Replayed, replay};
 
 use super::cli::ReplayArgs;
+use super::error::{CommandError, RecordingError};
 use super::{execute, node, print, serve};
 use crate::run::{Recording, Run};
+use crate::scenario::text::read_file;
 
 /// Replays a run, and reports where it diverges from the recording.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &ReplayArgs) -> Result<u8, String> {
+pub fn command(args: &ReplayArgs) -> Result<u8, CommandError> {
     let file = args.recording.display().to_string();
     if seedlog_sim_live::recording::is_recording(&args.recording) {
         if args.trace || args.state_changes || args.delays.is_some() {
-            return Err(format!(
-                "{file} is a recording of a served cluster; use --html to see its events"
-            ));
+            return Err(RecordingError::TraceOfServed { file }.into());
         }
         return serve::replay(&args.recording, args.html.as_deref(), args.json);
     }
     if args.html.is_some() {
-        return Err(format!(
-            "--html: {file} is not a recording of `sim serve`; use `sim explain --html`"
-        ));
+        return Err(RecordingError::NotServed { file }.into());
     }
     if is_recording(&args.recording) {
-        return node::command(args);
+        return Ok(node::command(args)?);
     }
     if args.trace || args.state_changes {
-        return Err(format!(
-            "{file} is not a recording of a real node; use `sim trace` to see the events of a \
-             simulation"
-        ));
+        return Err(RecordingError::TraceOfSimulation { file }.into());
     }
-    let text = execute::read(&args.recording, "pass a file written by `sim run --record`")?;
-    let recording = Recording::parse(&file, &text).map_err(|error| error.to_string())?;
-    let make = || Run::replaying(recording.clone(), args.delays).map_err(|error| error.to_string());
+    let text = read_file(&args.recording, "pass a file written by `sim run --record`")?;
+    let recording = Recording::parse(&file, &text)?;
+    let make = || Run::replaying(recording.clone(), args.delays);
     let mut replayed = replay(make()?, &recording);
     replayed.report.repro = match args.delays {
         Some(seed) => format!("sim replay {file} --delays {seed}"),

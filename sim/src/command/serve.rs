@@ -9,6 +9,7 @@ use seedlog_sim_live::server::{Options, serve};
 use seedlog_sim_live::{Setup, recording};
 
 use super::cli::{duration, number};
+use super::error::{CommandError, OptionError, ValueError};
 use super::explain;
 use super::output::{CommandReport, Output};
 use crate::run::{Verdict, shell_word};
@@ -67,25 +68,25 @@ pub struct ServeArgs {
     pub stop_on_eof: bool,
 }
 
-fn control_address(text: &str) -> Result<SocketAddr, String> {
+fn control_address(text: &str) -> Result<SocketAddr, ValueError> {
     let local = text.parse().map(|port: u16| SocketAddr::from(([127, 0, 0, 1], port)));
-    local.or_else(|_| text.parse()).map_err(|_| "expected a port, or IP:PORT".into())
+    local.or_else(|_| text.parse()).map_err(|_| ValueError::Address)
 }
 
-fn setup(args: &ServeArgs) -> Result<Setup, String> {
+fn setup(args: &ServeArgs) -> Result<Setup, CommandError> {
     let mut setup = Setup { overrides: args.set.clone(), seed: args.seed, ..Setup::default() };
     setup.overrides.extend(args.claim.iter().map(|claim| format!("claims.{claim}")));
     if let Some(path) = &args.scenario {
-        setup.text = read_scenario(path).map_err(|error| error.to_string())?;
+        setup.text = read_scenario(path)?;
         setup.file = path.display().to_string();
     }
     for topic in &args.topic {
         let (name, count) = topic.split_once(':').unwrap_or((topic, "1"));
         let count =
-            count.parse().map_err(|_| format!("--topic {topic}: write it like orders:6"))?;
-        setup.add_topic(name, count).map_err(|reason| format!("--topic: {reason}"))?;
+            count.parse().map_err(|_| OptionError::InvalidPartitions { topic: topic.clone() })?;
+        setup.add_topic(name, count).map_err(|reason| OptionError::InvalidTopic { reason })?;
     }
-    let scenario = setup.scenario()?;
+    let scenario = setup.scenario().map_err(CommandError::Serve)?;
     scenario.notes.warnings.iter().for_each(|warning| eprintln!("sim: warning: {warning}"));
     if scenario.workload.automatic && scenario.workload.producers > 0 {
         eprintln!(
@@ -97,15 +98,9 @@ fn setup(args: &ServeArgs) -> Result<Setup, String> {
 }
 
 /// Serves until Ctrl-C, and prints the report.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &ServeArgs) -> Result<u8, String> {
+pub fn command(args: &ServeArgs) -> Result<u8, CommandError> {
     if args.host.is_unspecified() && args.advertise.is_none() {
-        return Err(format!(
-            "--host {} needs --advertise with a name that clients can reach",
-            args.host
-        ));
+        return Err(OptionError::NotAdvertised(args.host).into());
     }
     if let Some(path) = &args.record {
         super::output::check_file(path, args.scenario.as_slice())?;
@@ -121,17 +116,15 @@ pub fn command(args: &ServeArgs) -> Result<u8, String> {
         stops_at_eof: args.stop_on_eof,
         json: args.json,
     })
+    .map_err(CommandError::Serve)
 }
 
 /// Replays the recording of a served cluster, and prints its report.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn replay(path: &Path, html: Option<&Path>, json: bool) -> Result<u8, String> {
+pub fn replay(path: &Path, html: Option<&Path>, json: bool) -> Result<u8, CommandError> {
     let output = Output { json, junit: None, html };
     output.check(&[path])?;
     let recording::Replayed { mut session, divergence, is_complete } =
-        recording::replay(path, html.is_some())?;
+        recording::replay(path, html.is_some()).map_err(CommandError::Serve)?;
     let mut result = session.report("");
     let report = &result.report;
     let note = match divergence {
@@ -153,8 +146,8 @@ pub fn replay(path: &Path, html: Option<&Path>, json: bool) -> Result<u8, String
     let verdict =
         if divergence.is_some() { report.verdict.max(Verdict::Undecided) } else { report.verdict };
     result.json["parted"] = divergence.map(|(_, after)| after).into();
-    output.write(CommandReport {
+    Ok(output.write(CommandReport {
         page,
         ..CommandReport::new(verdict, format!("{}{note}\n", result.text), result.json)
-    })
+    })?)
 }

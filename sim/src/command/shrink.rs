@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use super::cli::{RunSelector, ShrinkArgs};
+use super::error::{CommandError, RecordingError};
 use super::output::{may_write, write_file};
 use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
 use super::{execute, print};
@@ -17,10 +18,7 @@ use crate::scenario::starter::read_scenario;
 const LINES: usize = 60;
 
 /// Shrinks one run.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &ShrinkArgs) -> Result<u8, String> {
+pub fn command(args: &ShrinkArgs) -> Result<u8, CommandError> {
     let whole = load_or_record(&args.selector)?;
     args.record.iter().chain(&args.script).try_for_each(|path| may_write(path))?;
     let (report, size) = measure(&whole);
@@ -44,7 +42,7 @@ pub fn command(args: &ShrinkArgs) -> Result<u8, String> {
     for other in report.findings.iter().skip(1).filter(|it| it.is_of_claims()) {
         let _ = writeln!(text, "also violated, but not preserved: {}", print::property(other));
     }
-    let changes = Changes::between(&whole, &small.recording).map_err(|error| error.to_string())?;
+    let changes = Changes::between(&whole, &small.recording)?;
     text.push_str(&describe(&small, size, &changes));
     let recording = small.recording.print();
     let script = small.script().map_or((&*recording, "replay"), |script| (script, "run"));
@@ -93,22 +91,16 @@ fn describe(small: &Shrunk, whole: Size, changes: &Changes) -> String {
 }
 
 /// Loads a recording, or runs a scenario and records it.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn load_or_record(selector: &RunSelector) -> Result<Recording, String> {
+pub fn load_or_record(selector: &RunSelector) -> Result<Recording, CommandError> {
     let path = &selector.scenario;
-    let text = read_scenario(path).map_err(|error| error.to_string())?;
+    let text = read_scenario(path)?;
     if Recording::is_one(&text) {
         if selector.seed.is_some() || !selector.set.is_empty() {
-            let path = path.display();
-            return Err(format!(
-                "{path}: is a recording, which fixes the seed and settings; omit --seed and --set"
-            ));
+            return Err(RecordingError::Overridden { file: path.display().to_string() }.into());
         }
-        let recording = Recording::parse(&path.display().to_string(), &text);
-        let recording = recording.and_then(|it| it.scenario().map(|_| it));
-        return recording.map_err(|error| error.to_string());
+        let recording = Recording::parse(&path.display().to_string(), &text)?;
+        recording.scenario()?;
+        return Ok(recording);
     }
     let (scenario, seed) = execute::load_selected(selector)?;
     Ok(execute::record_extended(&scenario, text, seed).1)

@@ -10,6 +10,7 @@ use clap::Args;
 use seedlog_sim_test::{Console, Note, Outcome, SearchOptions, Shard, Spec, Test, search};
 
 use super::cli::{ShardChoice, shard};
+use super::error::CommandError;
 use super::output::{Case, CommandReport, Output, Suite, warn};
 use super::sweep::fleet;
 use super::{explain, print, progress};
@@ -135,7 +136,7 @@ fn test_file(
     args: &TestArgs,
     spec: &mut Spec,
     options: &mut SearchOptions,
-) -> Result<Option<PathBuf>, String> {
+) -> Result<Option<PathBuf>, CommandError> {
     let named = args.scenario.clone().or(args.replay.clone()).or_else(|| options.take_scenario());
     if named.is_some() {
         Ok(named)
@@ -146,24 +147,18 @@ fn test_file(
     } else if Path::new(DEFAULT_FILE).exists() {
         Ok(Some(DEFAULT_FILE.into()))
     } else {
-        Err(format!(
-            "this directory has no {DEFAULT_FILE}; write it with `sim init -- COMMAND`, or name \
-             the application after `--`, as in `sim test -- python billing.py`"
-        ))
+        Err(CommandError::NoTestFile { file: DEFAULT_FILE })
     }
 }
 
 /// Tests an application, and returns the exit code of the verdict.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &TestArgs) -> Result<u8, String> {
+pub fn command(args: &TestArgs) -> Result<u8, CommandError> {
     let mut options = args.options.clone();
     let mut spec = args.spec.clone();
     let file = test_file(args, &mut spec, &mut options)?;
     let file = file.as_deref();
-    file.map_or(Ok(()), seedlog_sim_init::check_edited).map_err(|error| error.to_string())?;
-    let mut test = Test::with_options(file, spec, options)?;
+    file.map_or(Ok(()), seedlog_sim_init::check_edited)?;
+    let mut test = Test::with_options(file, spec, options).map_err(CommandError::Test)?;
     if let Some(bootstrap) = &args.kafka {
         test.use_kafka(bootstrap.clone(), args.spec.allow_remote);
     }
@@ -195,7 +190,7 @@ pub fn command(args: &TestArgs) -> Result<u8, String> {
             warn("sim: interrupted");
             return Ok(progress::INTERRUPTED);
         }
-        result => result?,
+        result => result.map_err(CommandError::Test)?,
     };
     let replayed = args.replay.as_deref();
     let saved = save(&test, &mut outcome, replayed).and_then(|()| {

@@ -17,16 +17,25 @@ use crate::scenario::starter::read_scenario;
 /// The lines that follow the explanation.
 const FOOTER_LINES: usize = 3;
 
+#[derive(Debug, thiserror::Error)]
+pub enum DescribeError {
+    #[error("SHRINK: {reason}")]
+    ShrinkTime { reason: String },
+    #[error(transparent)]
+    Scenario(#[from] crate::scenario::Error),
+}
+
 /// Shrinks a failed run, and writes its page and its scenario. Returns the text for the test.
 pub fn describe(
     simulation: &Simulation,
     scenario: &ExtendedScenario,
     report: &Report,
-) -> Result<String, String> {
+) -> Result<String, DescribeError> {
     let time = env_var("SHRINK").map(|time| duration(&time)).transpose();
-    let time =
-        time.map_err(|reason| format!("SHRINK: {reason}"))?.unwrap_or(simulation.shrink_time);
-    let text = read_scenario(&simulation.file).map_err(|error| error.to_string())?;
+    let time = time
+        .map_err(|reason| DescribeError::ShrinkTime { reason })?
+        .unwrap_or(simulation.shrink_time);
+    let text = read_scenario(&simulation.file)?;
     let (_, whole) = record_extended(scenario, text, report.seed);
     let mut effort = Effort::new(None, time);
     effort.threshold = 1;

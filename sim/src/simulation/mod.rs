@@ -222,10 +222,11 @@ impl Simulation {
     /// Panics if it cannot be read, does not use an addition, or has an expected output that cannot
     /// be checked.
     fn scenario(&self) -> ExtendedScenario {
-        let scenario = match ExtendedScenario::load_with(&self.file, &self.overrides, &self.registry) {
-            Ok(scenario) => scenario,
-            Err(error) => panic!("{error}"),
-        };
+        let scenario =
+            match ExtendedScenario::load_with(&self.file, &self.overrides, &self.registry) {
+                Ok(scenario) => scenario,
+                Err(error) => panic!("{error}"),
+            };
         for (added, name) in &self.added {
             if let Some(error) = unused(&scenario, *added, name) {
                 panic!("{}({name:?}): {error}", added.word());
@@ -292,7 +293,8 @@ impl Simulation {
         let scenario = self.scenario();
         let mut first = None;
         for seed in seeds {
-            let run = |scenario: &ExtendedScenario| self.finish(Run::extended(scenario, seed, true));
+            let run =
+                |scenario: &ExtendedScenario| self.finish(Run::extended(scenario, seed, true));
             let result = if is_sweep {
                 run_seed(&scenario, seed, |it| Some(run(it))).expect("the run is never canceled")
             } else {
@@ -341,7 +343,7 @@ impl Simulation {
         }
         if report.is_red() {
             let explained = self.registry.scope(|| failure::describe(&self, &scenario, &report));
-            panic!("{}", explained.unwrap_or_else(|reason| reason));
+            panic!("{}", explained.unwrap_or_else(|error| error.to_string()));
         }
         let mut text = print_report(&report, &[]);
         if !self.has_user_code {

@@ -69,7 +69,8 @@ impl Scenario {
         overrides: &[String],
         registry: &Registry,
     ) -> Result<Scenario, Error> {
-        Scenario::read(file, text, overrides, registry, Extensions::read_aim).map(ExtendedScenario::into_base)
+        Scenario::read(file, text, overrides, registry, Extensions::read_aim)
+            .map(ExtendedScenario::into_base)
     }
 
     /// Normalizes the settings of a scenario, and reads its sections.
@@ -153,7 +154,8 @@ impl Scenario {
             workload,
         };
         let mut scenario = validate(scenario, root, text)?;
-        scenario.phases.liveness = if has_liveness { phases.liveness } else { scenario.recovery_time() };
+        scenario.phases.liveness =
+            if has_liveness { phases.liveness } else { scenario.recovery_time() };
         Ok(ExtendedScenario { base: Arc::new(scenario), extensions })
     }
 
@@ -199,7 +201,11 @@ impl ExtendedScenario {
     ///
     /// # Errors
     /// See [`ExtendedScenario::load`].
-    pub fn load_with(path: &Path, overrides: &[String], registry: &Registry) -> Result<Self, Error> {
+    pub fn load_with(
+        path: &Path,
+        overrides: &[String],
+        registry: &Registry,
+    ) -> Result<Self, Error> {
         let file = path.display().to_string();
         Scenario::read(&file, &read_text(path)?, overrides, registry, Extensions::read)
     }

@@ -5,7 +5,6 @@ mod guarantees;
 mod levels;
 mod verdicts;
 
-
 use seedlog_sim_cluster::scenario::ExtendedScenario;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 
@@ -19,8 +18,8 @@ fn run(lines: &str) -> Report {
 
 fn run_with(lines: &str, overrides: &[String]) -> Report {
     let text = format!("# Records are there.\n{lines}");
-    let scenario =
-        ExtendedScenario::parse("s.toml", &text, overrides).unwrap_or_else(|error| panic!("{error}"));
+    let scenario = ExtendedScenario::parse("s.toml", &text, overrides)
+        .unwrap_or_else(|error| panic!("{error}"));
     execute_extended(&scenario, 1)
 }
 

@@ -194,7 +194,7 @@ impl Run {
             faults: Faults::new(&scenario, seed),
             decisions: Decisions::default(),
             extensions: extended.extensions().clone(),
-aimed: None,
+            aimed: None,
             metadata: Metadata::default(),
             links: LinkFaults::new(config.network),
             held: HeldMessages::default(),

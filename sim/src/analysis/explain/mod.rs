@@ -98,7 +98,7 @@ pub fn violations(report: &Report, with_cause: bool) -> Vec<Row> {
 ///
 /// # Errors
 /// Fails if the recorded scenario cannot be parsed.
-pub fn explain(whole: &Recording, options: &Options) -> Result<Explained, String> {
+pub fn explain(whole: &Recording, options: &Options) -> Result<Explained, crate::scenario::Error> {
     let (original, size) = shrink::measure(whole);
     let (failure, mut details) = (Failure::of(&original), Vec::<Row>::new());
     let mut heading =
@@ -109,7 +109,7 @@ pub fn explain(whole: &Recording, options: &Options) -> Result<Explained, String
         let small = shrink::smallest(whole, failure, effort)?;
         let limit = if is_interrupted() { "Ctrl-C" } else { options.budget_option };
         recording = shrink::without_needless_faults(small.recording.clone(), failure);
-        let changes = Changes::between(whole, &recording).map_err(|error| error.to_string())?;
+        let changes = Changes::between(whole, &recording)?;
         let left;
         (report, left) = shrink::measure(&recording);
         let _ = write!(heading, "; shrunk to {}", shrink::left(left, size, &changes));

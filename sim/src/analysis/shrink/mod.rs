@@ -40,7 +40,7 @@ use self::variants::{Goal, RunVariant};
 use super::{execute, execute_extended, parallel};
 use crate::delivery::{counted, thousands};
 use crate::run::{Recording, Report, Size, shell_word};
-use crate::scenario::ExtendedScenario;
+use crate::scenario::{Error, ExtendedScenario};
 
 /// The seeds that validate a script. The search never uses them.
 pub const VALIDATION_SEEDS: Range<u64> = 100..120;
@@ -97,13 +97,11 @@ pub fn left(small: Size, whole: Size, changes: &Changes) -> String {
 ///
 /// # Errors
 /// Fails if the recorded scenario cannot be parsed.
-pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Result<Shrunk, String> {
-    let message = |error: crate::scenario::Error| error.to_string();
-    let is_scripted = !whole.scenario().map_err(message)?.steps.is_empty();
+pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Result<Shrunk, Error> {
+    let is_scripted = !whole.scenario()?.steps.is_empty();
     let small =
         if is_scripted { whole.clone() } else { recorded::smallest(whole, failure, effort) };
-    let first = if is_scripted { script::drawn(&small) } else { script::scripted(&small) };
-    let first = first.map_err(message)?;
+    let first = if is_scripted { script::drawn(&small)? } else { script::scripted(&small)? };
     let goal = Goal::new(&small, failure, effort);
     // Removing the steps before a script assertion makes it fail for that reason alone. Only a run
     // without the injected bug can distinguish the two cases.
@@ -116,10 +114,10 @@ pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Result
     let is_script = script.is_some();
     let (report, recording) = match script {
         Some(text) => {
-            let scenario = ExtendedScenario::parse(&whole.file, &text, &[]).map_err(message)?;
+            let scenario = ExtendedScenario::parse(&whole.file, &text, &[])?;
             execute::record_extended(&scenario, text, scenario.seed)
         }
-        None => execute::observe_again(small)?,
+        None => execute::observe_again(small).expect("the scenario was parsed before"),
     };
     Ok(Shrunk { recording, report, repro_count, is_script, cut_short })
 }
@@ -128,9 +126,9 @@ pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Result
 ///
 /// # Errors
 /// Fails if the recorded scenario cannot be parsed.
-pub fn pinned(whole: &Recording, failure: &Failure, effort: &Effort) -> Result<String, String> {
-    let draft = Draft::parse(&whole.file, &whole.text, &whole.overrides);
-    let (draft, note) = (draft.map_err(|error| error.to_string())?, "No smaller script was found.");
+pub fn pinned(whole: &Recording, failure: &Failure, effort: &Effort) -> Result<String, Error> {
+    let draft = Draft::parse(&whole.file, &whole.text, &whole.overrides)?;
+    let note = "No smaller script was found.";
     Ok(Goal::new(whole, failure, effort).text(&draft, whole.seed, note))
 }
 
@@ -149,8 +147,8 @@ fn validate(goal: &Goal<'_>, draft: &Draft) -> (usize, Option<String>) {
     if repro_count < goal.effort.threshold {
         return (repro_count, None);
     }
-    let failing =
-        (0..VALIDATION_SEEDS.end).filter(|seed| goal.failure.is_in(&execute_extended(&scenario, *seed)));
+    let failing = (0..VALIDATION_SEEDS.end)
+        .filter(|seed| goal.failure.is_in(&execute_extended(&scenario, *seed)));
     let is_held =
         |seed: &u64| !goal.has_defect() || goal.holds_without_bug(draft, RunVariant::Seed(*seed));
     let seed =

@@ -125,7 +125,7 @@ fn write(outcome: &Outcome<'_>, overview: Option<&Overview<'_>>) -> Result<u8, C
         sarif.map(|path| write_file(path, &format!("{:#}\n", sarif::log(outcome, findings))));
     let output =
         Output { json: args.json, junit: args.junit.as_deref(), html: args.html.as_deref() };
-    let exit_code = output.try_write(report)?;
+    let exit_code = output.write(report)?;
     written.transpose()?;
     Ok(exit_code)
 }

@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 pub enum FileError {
     #[error("{}: is an input file; choose a different one", .0.display())]
     IsInput(PathBuf),
+    #[error("{}: already exists; pass a different file name", .0.display())]
+    Exists(PathBuf),
     #[error(
         "{}: cannot be written: {source}; choose a file in a writable directory",
         path.display()
@@ -18,12 +20,6 @@ pub enum FileError {
 impl FileError {
     pub fn unwritable(path: &Path, source: io::Error) -> FileError {
         FileError::Unwritable { path: path.into(), source }
-    }
-}
-
-impl From<FileError> for String {
-    fn from(error: FileError) -> String {
-        error.to_string()
     }
 }
 

@@ -49,13 +49,8 @@ impl Output<'_> {
         self.junit.iter().chain(&self.html).try_for_each(|path| check_file(path, inputs))
     }
 
-    /// Like [`Self::try_write`], for the commands whose errors are messages.
-    pub fn write(&self, report: CommandReport) -> Result<u8, String> {
-        Ok(self.try_write(report)?)
-    }
-
     /// Prints a report, also if one of its files cannot be written. Returns the exit code.
-    pub fn try_write(&self, report: CommandReport) -> Result<u8, FileError> {
+    pub fn write(&self, report: CommandReport) -> Result<u8, FileError> {
         let CommandReport { verdict, blocks, suites, json, page } = report;
         // Write the files first, because the process exits if it cannot print.
         let junit = self.junit.map(|path| write_file(path, &junit::print(&suites)));

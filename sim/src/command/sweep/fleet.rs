@@ -1,6 +1,7 @@
 //! Reads this machine's shard from the environment variables of schedulers and CI systems.
 
 use crate::command::cli::{Shard, ShardChoice};
+use crate::command::error::ShardError;
 
 /// The variables in which a system passes the job index and the number of jobs.
 struct Scheduler {
@@ -30,52 +31,40 @@ const SCHEDULERS: [Scheduler; 6] = [
 ];
 
 /// Resolves the value of `--shard`.
-///
-/// # Errors
-/// Returns a one-line message for the user.
 #[expect(
     clippy::disallowed_methods,
     reason = "the environment selects runs but does not affect them"
 )]
-pub fn shard(choice: ShardChoice) -> Result<Shard, String> {
+pub fn shard(choice: ShardChoice) -> Result<Shard, ShardError> {
     match choice {
         ShardChoice::Given(shard) => Ok(shard),
-        ShardChoice::Auto(total) => of_environment(total, |name| std::env::var(name).ok())
-            .map_err(|reason| format!("--shard auto: {reason}")),
+        ShardChoice::Auto(total) => of_environment(total, |name| std::env::var(name).ok()),
     }
 }
 
 fn of_environment(
     total: Option<u64>,
     get: impl Fn(&str) -> Option<String>,
-) -> Result<Shard, String> {
+) -> Result<Shard, ShardError> {
     let get = |name: &str| get(name).filter(|text| !text.is_empty());
-    let number = |name: &str| {
+    let number = |name: &'static str| {
         let parse = |text: String| {
-            text.trim()
-                .parse::<u64>()
-                .map_err(|_| format!("{name} is {text:?}, which is not a number"))
+            text.trim().parse::<u64>().map_err(|_| ShardError::NotANumber { name, text })
         };
         get(name).map(parse).transpose()
     };
     let Some(system) = SCHEDULERS.iter().find(|system| get(system.index).is_some()) else {
-        let names = SCHEDULERS.map(|system| system.index).join(", ");
-        return Err(format!(
-            "none of {names} is set; pass the shard explicitly, such as --shard 1/8"
-        ));
+        let names = SCHEDULERS.map(|system| system.index).into();
+        return Err(ShardError::NoVariable { names });
     };
     let (name, id) = (system.index, number(system.index)?.expect("the variable is set"));
     let count = match (total, system.total.map(number).transpose()?.flatten()) {
         (Some(total), Some(reported)) if total != reported => {
-            return Err(format!(
-                "the environment reports {reported} jobs, not {total}; omit the number"
-            ));
+            return Err(ShardError::OtherTotal { reported, total });
         }
         (Some(count), _) | (_, Some(count)) => count,
         (None, None) => {
-            return Err(format!(
-                "{name} is set, but the number of jobs is unknown; write it like auto/8"
-            ));
+            return Err(ShardError::UnknownTotal { name });
         }
     };
     let (mut first, mut step) = (system.first, 1);
@@ -85,13 +74,16 @@ fn of_environment(
         step = number("SLURM_ARRAY_TASK_STEP")?.unwrap_or(step).max(1);
         let last = number("SLURM_ARRAY_TASK_MAX")?;
         if last.is_some_and(|last| last.saturating_sub(first) / step >= count) {
-            return Err("the array has gaps; submit a range, or pass --shard I/N".into());
+            return Err(ShardError::Gaps);
         }
     }
     let index = id.checked_sub(first).map(|id| id / step).filter(|index| *index < count);
-    let error =
-        || format!("{name} is {id}, which is out of range for {count} jobs numbered from {first}");
-    index.map(|index| Shard { index, count }).ok_or_else(error)
+    index.map(|index| Shard { index, count }).ok_or(ShardError::OutOfRange {
+        name,
+        id,
+        count,
+        first,
+    })
 }
 
 #[cfg(test)]
@@ -120,8 +112,10 @@ mod tests {
                     .split(' ')
                     .find_map(|it| Some(it.strip_prefix(name)?.strip_prefix('=')?.into()))
             };
-            let reported = of_environment(total, get)
-                .map_or_else(|reason| reason, |it| format!("{} of {}", it.index, it.count));
+            let reported = of_environment(total, get).map_or_else(
+                |error| error.to_string(),
+                |it| format!("{} of {}", it.index, it.count),
+            );
             assert!(reported.contains(expected), "{variables}: {reported}");
         }
     }

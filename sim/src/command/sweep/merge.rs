@@ -1,12 +1,12 @@
 //! `sim merge`: combines the shards of a sweep. A missing shard must never count as a pass.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::outcome::{self, Outcome};
 use super::totals::Totals;
 use crate::command::cli::MergeArgs;
-use crate::command::output::Output;
+use crate::command::output::{FileError, Output};
 use crate::command::print;
 use crate::scenario::text::decoded;
 
@@ -15,11 +15,30 @@ type Runs = BTreeMap<u64, (Outcome, Option<String>)>;
 
 const HINT: &str = "pass the output of `sim sweep --json`";
 
+#[derive(Debug, thiserror::Error)]
+pub enum MergeError {
+    #[error("these files contain no runs; {HINT}")]
+    NoRuns,
+    #[error("{}: cannot be read: {source}; {HINT}", path.display())]
+    Unreadable { path: PathBuf, source: std::io::Error },
+    #[error("{location}: is not a sweep result ({source}); {HINT}")]
+    NotAResult { location: String, source: serde_json::Error },
+    #[error(
+        "{location}: belongs to a different sweep; run all shards with the same scenarios, seeds \
+         and --set"
+    )]
+    OtherSweep { location: String },
+    #[error(
+        "{location}: {scenario} seed {seed} has a different result in another shard; build all \
+         shards from the same commit"
+    )]
+    OtherResult { location: String, scenario: String, seed: u64 },
+    #[error(transparent)]
+    File(#[from] FileError),
+}
+
 /// Merges the shards, and returns the exit code of the worst verdict.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &MergeArgs) -> Result<u8, String> {
+pub fn command(args: &MergeArgs) -> Result<u8, MergeError> {
     let output = Output { json: args.json, junit: args.junit.as_deref(), html: None };
     output.check(&args.files)?;
     let (mut runs, mut totals) = (Runs::new(), Totals::default());
@@ -27,8 +46,7 @@ pub fn command(args: &MergeArgs) -> Result<u8, String> {
         read(file, args.json, &mut runs, &mut totals)?;
     }
     let (mut outcomes, lines): (Vec<Outcome>, Vec<Option<String>>) = runs.into_values().unzip();
-    let all =
-        outcomes.first().ok_or_else(|| format!("these files contain no runs; {HINT}"))?.sweep.runs;
+    let all = outcomes.first().ok_or(MergeError::NoRuns)?.sweep.runs;
     let missing = all.saturating_sub(u64::try_from(outcomes.len()).expect("a count fits"));
     let gap = (missing > 0).then(|| {
         format!(
@@ -45,7 +63,7 @@ pub fn command(args: &MergeArgs) -> Result<u8, String> {
     if let Some(gap) = gap {
         eprintln!("sim: {gap}");
     }
-    exit_code
+    Ok(exit_code?)
 }
 
 fn read(
@@ -53,8 +71,8 @@ fn read(
     keeps_lines: bool,
     runs: &mut Runs,
     totals: &mut Totals,
-) -> Result<(), String> {
-    let unreadable = |error| format!("{}: cannot be read: {error}; {HINT}", file.display());
+) -> Result<(), MergeError> {
+    let unreadable = |source| MergeError::Unreadable { path: file.into(), source };
     let bytes = std::fs::read(file).map_err(unreadable)?;
     let text = decoded(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
     for (line, number) in text.trim_start_matches('\u{feff}').lines().zip(1_u64..) {
@@ -67,23 +85,15 @@ fn read(
             Ok(outcome) => outcome,
             // The job was killed while writing this line. The run counts as missing.
             Err(error) if error.is_eof() => continue,
-            Err(error) => {
-                return Err(format!("{location}: is not a sweep result ({error}); {HINT}"));
-            }
+            Err(source) => return Err(MergeError::NotAResult { location, source }),
         };
         if runs.values().next().is_some_and(|(first, _)| first.sweep.id != outcome.sweep.id) {
-            return Err(format!(
-                "{location}: belongs to a different sweep; run all shards with the same scenarios, \
-                 seeds and --set"
-            ));
+            return Err(MergeError::OtherSweep { location });
         }
         // A retried job reports its runs twice.
         if runs.get(&outcome.sweep.run).is_some_and(|(known, _)| *known != outcome) {
             let Outcome { scenario, seed, .. } = outcome;
-            return Err(format!(
-                "{location}: {scenario} seed {seed} has a different result in another shard; build \
-                 all shards from the same commit"
-            ));
+            return Err(MergeError::OtherResult { location, scenario, seed });
         }
         if !runs.contains_key(&outcome.sweep.run) {
             totals.add(serde_json::from_str(line).unwrap_or_default());

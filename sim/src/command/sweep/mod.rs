@@ -15,6 +15,7 @@ use self::outcome::Outcome;
 use self::plan::Job;
 use self::totals::Totals;
 use super::cli::{Shard, SweepArgs};
+use super::error::CommandError;
 use super::output::Output;
 use super::progress::{INTERRUPTED, bar, catch_ctrl_c, is_interrupted};
 use super::{execute, parallel, print};
@@ -24,10 +25,7 @@ use crate::run::{Report, Run, known_issues};
 use crate::scenario::claims::ClaimKind;
 
 /// Runs the sweep, and returns the exit code of the worst verdict.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &SweepArgs) -> Result<u8, String> {
+pub fn command(args: &SweepArgs) -> Result<u8, CommandError> {
     let shard = args.shard.map_or(Ok(Shard { index: 0, count: 1 }), fleet::shard)?;
     let jobs = plan::jobs(args, shard)?;
     if jobs.is_empty() {

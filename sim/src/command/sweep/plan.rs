@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::command::cli::{Shard, SweepArgs};
+use crate::command::error::{CommandError, OptionError};
 use crate::command::execute;
-use crate::scenario::{ExtendedScenario, Scenario};
 use crate::scenario::starter::read_scenario;
+use crate::scenario::{ExtendedScenario, Scenario};
 use crate::world::Digest;
 
 /// One run of a sweep.
@@ -30,10 +31,7 @@ pub struct SweepPosition {
 }
 
 /// Returns the runs of one shard.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn jobs(args: &SweepArgs, shard: Shard) -> Result<Vec<Job>, String> {
+pub fn jobs(args: &SweepArgs, shard: Shard) -> Result<Vec<Job>, CommandError> {
     let mut scenarios = execute::load_all(&args.scenarios, &args.set)?;
     let first_zoo = scenarios.len();
     if let Some(folder) = &args.zoo {
@@ -52,11 +50,7 @@ pub fn jobs(args: &SweepArgs, shard: Shard) -> Result<Vec<Job>, String> {
     let job = |run: u64| {
         let index = usize::try_from(run / seeds).expect("a scenario index fits usize");
         let position = SweepPosition { id, run, runs, zoo: index >= first_zoo };
-        Job {
-            scenario: scenarios[index].clone(),
-            seed: first.wrapping_add(run % seeds),
-            position,
-        }
+        Job { scenario: scenarios[index].clone(), seed: first.wrapping_add(run % seeds), position }
     };
     let step = usize::try_from(shard.count).unwrap_or(usize::MAX);
     Ok((shard.index..runs).step_by(step).map(job).collect())
@@ -77,16 +71,13 @@ fn hash(text: &str) -> u64 {
     u64::try_from(digest.value() >> 80).expect("48 bits are left")
 }
 
-fn files(folder: &Path) -> Result<Vec<PathBuf>, String> {
+fn files(folder: &Path) -> Result<Vec<PathBuf>, OptionError> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let mut files: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
     files.retain(|file| file.extension().is_some_and(|ending| ending == "toml"));
     files.sort();
     if files.is_empty() {
-        return Err(format!(
-            "--zoo {}: no scenario files found; pass the directory that contains them",
-            folder.display()
-        ));
+        return Err(OptionError::EmptyZoo(folder.into()));
     }
     Ok(files)
 }

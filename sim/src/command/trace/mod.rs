@@ -3,23 +3,21 @@
 mod perfetto;
 
 use super::cli::{TraceArgs, TraceFormat};
+use super::error::{CommandError, OptionError};
 use super::{execute, print};
 use crate::run::{Format, Run, Trace};
 
 /// Prints the trace while the run executes.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn command(args: &TraceArgs) -> Result<u8, String> {
+pub fn command(args: &TraceArgs) -> Result<u8, CommandError> {
     let (scenario, seed) = execute::load_selected(&args.selector)?;
     if args.from > args.to {
-        return Err(format!("--from {} is after --to {}: nothing to print", args.from, args.to));
+        return Err(OptionError::EmptyTrace { from: args.from, to: args.to }.into());
     }
     let mut run = Run::extended(&scenario, seed, true);
     if let Some(unknown) = args.only.iter().find(|name| run.world.find(name).is_none()) {
         let known: Vec<String> =
             run.cluster.everybody().map(|process| run.cluster.who(process).to_string()).collect();
-        return Err(format!("--only: unknown process {unknown:?}; one of: {}", known.join(", ")));
+        return Err(OptionError::UnknownProcess { name: unknown.clone(), known }.into());
     }
     let format = match args.format {
         TraceFormat::Text => Format::Text,

@@ -2,8 +2,8 @@
 
 use seedlog::config::AppConfig;
 
-use super::parse;
 use crate::app::Registry;
+use crate::scenario::ExtendedScenario;
 
 const MANUAL: &str = include_str!("../language.md");
 
@@ -34,7 +34,7 @@ const TABLES: [(&str, &str, &str); 16] = [
 /// Returns the keys of a table, from the error message for an unknown key.
 fn keys(header: &str, needs: &str) -> Vec<String> {
     let text = format!("{header}\n{needs}\n{} = 1\n", "q".repeat(60));
-    let error = crate::scenario::ExtendedScenario::parse("s.toml", &text, &[]);
+    let error = ExtendedScenario::parse("s.toml", &text, &[]);
     let error = error.expect_err("the key is unknown").to_string();
     let (_, keys) = error.split_once("unknown key; one of: ").unwrap_or_else(|| panic!("{error}"));
     keys.split(", ").map(str::to_owned).collect()
@@ -89,7 +89,8 @@ fn every_top_level_key_is_covered_by_these_tests() {
         "defects",
         "violates",
         "swarm",
-        "aim", "aim-early-commits",
+        "aim",
+        "aim-early-commits",
         "conformance",
         "require",
         "client",

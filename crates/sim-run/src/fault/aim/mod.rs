@@ -22,8 +22,8 @@ mod target;
 
 use seedlog::rng::Rng;
 use seedlog::time::{Duration, Instant};
-use seedlog_sim_cluster::scenario::{Extensions, Scenario};
 use seedlog_sim_cluster::scenario::script::Action;
+use seedlog_sim_cluster::scenario::{Extensions, Scenario};
 use seedlog_sim_world::{ProcessId, Seed};
 
 pub(crate) use self::delays::longest_delay;
