@@ -1,5 +1,5 @@
 //! Writes histories by hand. The input topic is `orders`, and every topic has one partition.
-#![cfg_attr(not(test), expect(clippy::unwrap_used, reason = "only tests use this module"))]
+#![expect(clippy::unwrap_used, reason = "only tests use this module")]
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -12,6 +12,7 @@ use seedlog::message::produce::Acks;
 use seedlog::time::{Instant, Timestamp};
 
 use crate::baseline::Baseline;
+use crate::call::{Access, Call, Operation, Protocol, TableName};
 use crate::event::Instance;
 use crate::fault::{Action, Class, Fault, When};
 use crate::fields::add_column_at;
@@ -106,6 +107,48 @@ impl Builder {
             ended: self.history.active,
             recording: None,
         }
+    }
+
+    /// Adds a call such as `INSERT seen` for each input, which `change` can keep from succeeding.
+    pub fn call(
+        &mut self,
+        text: &str,
+        inputs: Range<usize>,
+        change: fn(&mut Call),
+    ) -> &mut Builder {
+        let (verb, object) = text.split_once(' ').unwrap();
+        let (protocol, access) = match verb {
+            "SELECT" => (Protocol::Store, Access::Read),
+            "INSERT" => (Protocol::Store, Access::Insert),
+            "UPDATE" => (Protocol::Store, Access::Update),
+            "DELETE" => (Protocol::Store, Access::Delete),
+            _ => (Protocol::Http, Access::Write),
+        };
+        let store = TableName::parse(object).product.name;
+        let dependency = if protocol == Protocol::Store { store } else { "api" }.into();
+        let operation =
+            Operation { protocol, dependency, access, verb: verb.into(), object: object.into() };
+        for input in inputs {
+            let (at, index) = (self.wait(1).history.active, self.history.calls.len());
+            let mut call = Call::new(at, self.by.clone(), operation.clone());
+            (call.inputs, call.executed, call.committed) = (vec![input], Some(at), Some(at));
+            call.transaction = index.try_into().unwrap();
+            change(&mut call);
+            let trace = &mut self.history.inputs[input];
+            trace.calls.extend(call.has_tokens().then_some(index));
+            let table = Destination::Table(operation.object.clone());
+            let route = Destination::Route(operation.clone());
+            match access {
+                _ if !call.has_effect() => {}
+                Access::Write if !call.has_tokens() => {}
+                Access::Insert => trace.rows.entry(table).or_default().seen.push(at),
+                Access::Write => trace.rows.entry(route).or_default().seen.push(at),
+                Access::Delete => drop(trace.rows.remove(&table)),
+                Access::Read | Access::Update => {}
+            }
+            self.history.calls.push(call);
+        }
+        self
     }
 
     /// Lets some time pass.

@@ -14,7 +14,7 @@
 //! - **The limits.** [`inventory`] accounts for every write, and [`blind_spots`] for every claim.
 //!   Both make a test undecided if the verdict could miss a violation.
 //!
-//! This crate is internal. Use the `sim` command.
+//! This crate is internal and has no stable API. Use the `sim` command.
 
 pub mod baseline;
 pub mod blind_spots;

@@ -7,61 +7,19 @@ use super::diagnosis::{Row, row};
 use super::verdict::letters;
 use crate::baseline::Baseline;
 use crate::blind_spots::blind_spots;
-use crate::call::{Access, Call, CallError, Failure, Operation, Protocol, TableName};
+use crate::call::{Call, CallError, Failure};
 use crate::claim::{Claim, Kind};
 use crate::diagnosis::Cause::*;
 use crate::fault::Action::{Kill, Pause};
 use crate::fault::{Fault, Target};
 use crate::fixtures::Sent::*;
 use crate::fixtures::*;
-use crate::history::{self, Destination, History, Submission, Table};
+use crate::history::{self, History, Submission, Table};
 use crate::inventory::Scope;
 use crate::plan::{Plan, validate};
 use crate::roles::Role;
 
 impl Builder {
-    /// Adds a call such as `INSERT seen` for each input, which `change` can keep from succeeding.
-    pub fn call(
-        &mut self,
-        text: &str,
-        inputs: Range<usize>,
-        change: fn(&mut Call),
-    ) -> &mut Builder {
-        let (verb, object) = text.split_once(' ').unwrap();
-        let (protocol, access) = match verb {
-            "SELECT" => (Protocol::Store, Access::Read),
-            "INSERT" => (Protocol::Store, Access::Insert),
-            "UPDATE" => (Protocol::Store, Access::Update),
-            "DELETE" => (Protocol::Store, Access::Delete),
-            _ => (Protocol::Http, Access::Write),
-        };
-        let store = TableName::parse(object).product.name;
-        let dependency = if protocol == Protocol::Store { store } else { "api" }.into();
-        let operation =
-            Operation { protocol, dependency, access, verb: verb.into(), object: object.into() };
-        for input in inputs {
-            let (at, index) = (self.wait(1).history.active, self.history.calls.len());
-            let mut call = Call::new(at, self.by.clone(), operation.clone());
-            (call.inputs, call.executed, call.committed) = (vec![input], Some(at), Some(at));
-            call.transaction = index.try_into().unwrap();
-            change(&mut call);
-            let trace = &mut self.history.inputs[input];
-            trace.calls.extend(call.has_tokens().then_some(index));
-            let table = Destination::Table(operation.object.clone());
-            let route = Destination::Route(operation.clone());
-            match access {
-                _ if !call.has_effect() => {}
-                Access::Write if !call.has_tokens() => {}
-                Access::Insert => trace.rows.entry(table).or_default().seen.push(at),
-                Access::Write => trace.rows.entry(route).or_default().seen.push(at),
-                Access::Delete => drop(trace.rows.remove(&table)),
-                Access::Read | Access::Update => {}
-            }
-            self.history.calls.push(call);
-        }
-        self
-    }
-
     pub fn ok(&mut self, text: &str, inputs: Range<usize>) -> &mut Builder {
         self.call(text, inputs, |_| {})
     }

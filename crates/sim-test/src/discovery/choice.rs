@@ -155,9 +155,9 @@ impl Evidence<'_> {
             && !flow.is_some_and(Flow::has_outputs)
         {
             TopicRole::Ignored
-        } else if topic.kind == TopicKind::Failures && (is_downstream || !run.reads(name)) {
-            TopicRole::Failures
-        } else if run.is_own_retry(name) && !flow.is_some_and(|flow| run.has_final_outputs(flow)) {
+        } else if (topic.kind == TopicKind::Failures && (is_downstream || !run.reads(name)))
+            || (run.is_own_retry(name) && !flow.is_some_and(|flow| run.has_final_outputs(flow)))
+        {
             TopicRole::Failures
         } else if is_downstream && topic.is_subscribed {
             TopicRole::Intermediate
