@@ -377,7 +377,8 @@ mod tests {
 
     #[test]
     fn a_response_returns_the_tag_once() {
-        let (mut channels, mut out) = (channels(), Effects::new());
+        let mut channels = channels();
+        let mut out = Effects::new();
         let now = Instant::ZERO;
         assert!(!channels.ready(now, &7, &endpoint(), &mut out));
         let conn = ConnId::outbound(1, 0);
@@ -391,7 +392,9 @@ mod tests {
 
     #[test]
     fn a_connection_attempt_times_out() {
-        let (mut channels, mut out, mut rng) = (channels(), Effects::new(), Rng::from_number(1));
+        let mut channels = channels();
+        let mut out = Effects::new();
+        let mut rng = Rng::from_number(1);
         channels.ready(Instant::ZERO, &7, &endpoint(), &mut out);
         assert!(channels.is_dialling(&7) && !channels.is_open(&7));
         let until = channels.deadline().expect("a connection attempt has a deadline");
@@ -402,7 +405,9 @@ mod tests {
 
     #[test]
     fn a_timeout_closes_the_connection_and_fails_in_flight_requests() {
-        let (mut channels, mut out, mut rng) = (channels(), Effects::new(), Rng::from_number(1));
+        let mut channels = channels();
+        let mut out = Effects::new();
+        let mut rng = Rng::from_number(1);
         let now = Instant::ZERO;
         channels.ready(now, &7, &endpoint(), &mut out);
         channels.opened(ConnId::outbound(1, 0));

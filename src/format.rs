@@ -98,7 +98,8 @@ mod tests {
 
     #[test]
     fn a_disk_keeps_its_identity_and_a_blank_or_foreign_one_gets_another() {
-        let (cluster, mut rng) = (Arc::from("test"), Rng::from_number(1));
+        let cluster = Arc::from("test");
+        let mut rng = Rng::from_number(1);
         let (first, file) = identity(None, &cluster, NodeId(3), &mut rng);
         assert!(file.is_some());
         assert_eq!(identity(file.as_ref(), &cluster, NodeId(3), &mut rng), (first, None));

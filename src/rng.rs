@@ -64,7 +64,8 @@ impl Rng {
         low: crate::time::Duration,
         high: crate::time::Duration,
     ) -> crate::time::Duration {
-        let (low, high) = (crate::time::nanos(low), crate::time::nanos(high));
+        let low = crate::time::nanos(low);
+        let high = crate::time::nanos(high);
         crate::time::Duration::from_nanos(low + self.below((high - low).saturating_add(1)))
     }
 }

@@ -151,7 +151,8 @@ impl<K: Ord + Clone> Timers<K> {
 pub fn earliest(deadlines: impl IntoIterator<Item = Option<Instant>>) -> Option<Instant> {
     // This runs after every step. It is faster than `flatten().min()` because it avoids branches,
     // which predict badly here.
-    let (mut any, mut first) = (false, Instant::FAR);
+    let mut any = false;
+    let mut first = Instant::FAR;
     for deadline in deadlines {
         any |= deadline.is_some();
         first = Instant(first.0.min(deadline.unwrap_or(Instant::FAR).0));

@@ -120,7 +120,9 @@ fn aimed_faults_keep_their_range_and_count_and_every_delay_ends() {
         let set = ["aim=true", "fault.0.count=4", "workload.every=100ms", every];
         let range = Duration::from_secs(low)..Duration::from_secs(high) + Duration::from_micros(1);
         let (_, recording) = record(&parse(ORDERS, &set), ORDERS.into(), 0);
-        let (mut crashes, mut started, mut delays) = (0, None::<Instant>, BTreeMap::new());
+        let mut crashes = 0;
+        let mut started = None::<Instant>;
+        let mut delays = BTreeMap::new();
         for (at, action) in &recording.decisions {
             if let Action::Process(ProcessAct::Crash, _) = action {
                 crashes += 1;

@@ -56,7 +56,8 @@ fn an_election_counts_if_it_moved_a_leader() {
         END,
     ];
     assert_eq!(count("elect", &moved), 1);
-    let (elect, leads) = ("do = \"elect orders-0\"", "when = \"leader(orders-0) == b1\"");
+    let elect = "do = \"elect orders-0\"";
+    let leads = "when = \"leader(orders-0) == b1\"";
     let once = count("elect", &[elect, leads, END]);
     assert_eq!(
         count("elect", &[elect, leads, elect, END]),

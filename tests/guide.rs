@@ -128,7 +128,8 @@ fn the_reference_lists_every_check() {
     let page = read("docs/reference/output.md");
     let (_, reference) = sim_in(root(), "script");
     for check in Check::ALL {
-        let (code, name) = (check.code(), check.name());
+        let code = check.code();
+        let name = check.name();
         let row = format!("| {code} | {name} | {} | {} |", check.group(), check.claim());
         assert!(reference.contains(&row), "`sim script` needs this row:\n{row}");
         let letter = format!("(`{}`)", code.trim_end_matches(char::is_numeric));
@@ -174,7 +175,8 @@ fn samples(page: &str) -> Vec<Sample> {
 impl Sample {
     /// Returns the first line of the sample that does not match the actual output.
     fn mismatch(&self, printed: &str) -> Option<&str> {
-        let (mut printed, mut skips) = (printed.trim_end().lines(), false);
+        let mut printed = printed.trim_end().lines();
+        let mut skips = false;
         for line in &self.shown {
             let found = match &**line {
                 ".." => true,

@@ -17,7 +17,8 @@ fn peaks(overrides: &[&str]) -> (Footprint, Footprint) {
     let overrides: Vec<String> = overrides.iter().copied().map(String::from).collect();
     let scenario = Scenario::load(Path::new(file), &overrides).expect("the scenario is valid");
     let mut run = Run::new(&scenario.into(), 42, true);
-    let (mut early, mut late) = (Footprint::default(), Footprint::default());
+    let mut early = Footprint::default();
+    let mut late = Footprint::default();
     let mut next = Instant::ZERO;
     while run.step() {
         let now = run.world.now();

@@ -47,7 +47,8 @@ fn click_through(browser: &str, page: &str, folder: &Path) -> String {
 
 #[test]
 fn a_page_is_small_and_everything_on_it_works() {
-    let (folder, browser) = (folder("page"), browser());
+    let folder = folder("page");
+    let browser = browser();
     let long = "# </script><img src=x> & \"/*DATA*/\" stay text.\n[phases]\nsafety = \"40s\"\n\
                 [[fault]]\nkind = \"crash\"\ncount = 2\n";
     fs::write(folder.join("<img>.toml"), long).unwrap();

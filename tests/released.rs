@@ -89,7 +89,8 @@ fn without_comment(line: &str) -> &str {
 /// `[claims]`, which only affects the verdict, and gives renamed keys their new names.
 fn normalize(text: &str) -> String {
     let is_separator = |c: char| !c.is_ascii_alphanumeric() && c != '_' && c != '-';
-    let (mut normalized, mut in_claims) = (String::new(), false);
+    let mut normalized = String::new();
+    let mut in_claims = false;
     for line in text.lines().map(|line| without_comment(line).trim()) {
         if line.starts_with('[') {
             in_claims = line == "[claims]";
@@ -128,7 +129,8 @@ fn a_changed_released_scenario_has_a_copy_of_its_old_text() {
     assert_eq!(names, listed, "both lists must name the same scenarios");
     let mut broken = Vec::new();
     for ((name, exact), (_, normalized)) in exact.iter().zip(&normalized) {
-        let (current, copy) = (Path::new(ROOT).join(name), released(name));
+        let current = Path::new(ROOT).join(name);
+        let copy = released(name);
         if !current.exists() {
             broken.push(format!("{name}: was removed, but users' command lines refer to it"));
         }
@@ -196,7 +198,8 @@ fn released_recordings_replay_with_the_same_verdict() {
         let replayed = replay(run, &recording);
         assert_eq!(replayed.report.verdict.name(), recording.verdict, "{name}");
         assert_eq!(replayed.report.broken(), recording.broken, "{name}");
-        let (carried_out, recorded) = (replayed.carried_out, recording.len());
+        let carried_out = replayed.carried_out;
+        let recorded = recording.len();
         assert!(carried_out * 10 >= recorded * 8, "{name}: {carried_out} of {recorded}");
         let code = match (replayed.report.verdict == Verdict::Held, replayed.parted) {
             (false, _) => 1,
@@ -331,7 +334,8 @@ fn junit_report_keeps_its_elements_and_attributes() {
     let line = "scenarios/zoo/truncate-to-hw.toml tests/released/few/few.toml --seeds 1..2";
     sim(&format!("sweep {line} --junit OUT/junit.xml"));
     let now = read(&Path::new(env!("CARGO_TARGET_TMPDIR")).join("junit.xml"));
-    let (now, then) = (tags(&now), read(&released("junit.xml")));
+    let now = tags(&now);
+    let then = read(&released("junit.xml"));
     let removed = tags(&then).into_iter().filter(|name| !now.contains(name));
     report(&removed.map(str::to_owned).collect::<Vec<String>>());
 }

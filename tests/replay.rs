@@ -63,10 +63,12 @@ fn every_scenario_replays_exactly_and_keeps_its_faults_with_another_seed() {
         for other in [other_delays, other_seed] {
             assert!(other.parted.is_some(), "{name}: the replay must diverge");
             // Some messages that had faults in the recording are never sent in this run.
-            let (carried_out, recorded) = (other.carried_out, recording.len());
+            let carried_out = other.carried_out;
+            let recorded = recording.len();
             assert!(carried_out * 10 >= recorded * 8, "{name}: {carried_out} of {recorded}");
             for kind in ["fault.loss", "fault.duplicate", "fault.corrupt", "fault.power-loss"] {
-                let (then, now) = (report.count(kind), other.report.count(kind));
+                let then = report.count(kind);
+                let now = other.report.count(kind);
                 assert!(now <= then, "{name}: {kind} {now} times, recorded {then} times");
             }
         }

@@ -67,12 +67,15 @@ fn check_coverage(table: &str, names: &[&str], is_simulated: impl Fn(&str) -> bo
 
 /// Checks that the setting of each row of `table` changes a run.
 fn check_rows(table: &str) {
-    let (bases, rows) = (data("bases"), data(table));
+    let bases = data("bases");
+    let rows = data(table);
     let mut baselines: BTreeMap<(&str, Vec<String>), String> = BTreeMap::new();
     let mut unchanged = Vec::new();
     for (name, row) in &rows {
         let row: Vec<&str> = row.as_array().expect("a row is an array").iter().map(text).collect();
-        let (base, value, overrides) = (text(&bases[row[0]]), row[1], &row[2..]);
+        let base = text(&bases[row[0]]);
+        let value = row[1];
+        let overrides = &row[2..];
         let shared: Vec<String> =
             overrides.iter().filter(|it| !it.starts_with('+')).map(ToString::to_string).collect();
         let run_with = |value: &str| {

@@ -73,7 +73,8 @@ fn long_lines(text: &str) -> Vec<(usize, usize)> {
         let columns = line.chars().count();
         let indent = columns - line.trim_start().chars().count();
         let fills_it = |literal: &Span| {
-            let (start, end) = (literal.start(), literal.end());
+            let start = literal.start();
+            let end = literal.end();
             let is_here = start.line == number && end.line == number;
             is_here && indent + end.column - start.column >= MAX_LINE
         };
@@ -189,7 +190,9 @@ fn resolve(path: &[String], module: &[String]) -> Option<Names> {
     for name in path {
         match name.as_str() {
             "crate" | "self" => {}
-            "super" => drop(names.pop()),
+            "super" => {
+                names.pop();
+            }
             _ => names.push(name.clone()),
         }
     }

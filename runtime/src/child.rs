@@ -125,7 +125,8 @@ async fn supervise(
     started: oneshot::Sender<()>,
     mut requests: mpsc::UnboundedReceiver<Request>,
 ) {
-    let (mut started, mut backoff) = (Some(started), RESTART_BACKOFF);
+    let mut started = Some(started);
+    let mut backoff = RESTART_BACKOFF;
     let name = &program.name;
     loop {
         let spawned = Instant::now();
@@ -188,9 +189,12 @@ async fn relay(
 ) -> End {
     let mut input = process.stdin.take().expect("the stream should be piped");
     let output = process.stdout.take().expect("the stream should be piped");
-    let (mut lines, mut open) = (BufReader::new(output).lines(), true);
-    let (mut was_ready, mut pending) = (false, VecDeque::<oneshot::Sender<Status>>::new());
-    let (unresponsive, mut is_unresponsive) = (unresponsive(program.health.as_ref()), false);
+    let mut lines = BufReader::new(output).lines();
+    let mut open = true;
+    let mut was_ready = false;
+    let mut pending = VecDeque::<oneshot::Sender<Status>>::new();
+    let unresponsive = unresponsive(program.health.as_ref());
+    let mut is_unresponsive = false;
     tokio::pin!(unresponsive);
     loop {
         tokio::select! {

@@ -328,7 +328,8 @@ impl Cluster {
                 self.config.get(name).filter(|value| default.get(name).as_ref() != Some(value));
             Some((variable(name), value?))
         });
-        let (listener, protocol) = (&self.listener.name, self.listener.protocol.name());
+        let listener = &self.listener.name;
+        let protocol = self.listener.protocol.name();
         let variables =
             self.settings.iter().filter(|(name, _)| listener_of(name).as_ref() == Some(listener));
         let variables = variables.map(|(name, given)| (variable(name), given.value.clone()));
@@ -479,7 +480,8 @@ impl Cluster {
             ended.map_or(Poll::Pending, Poll::Ready)
         })
         .await;
-        let (reason, disk) = (stop_reason(ended.as_ref()), ended.map(|ended| ended.disk));
+        let reason = stop_reason(ended.as_ref());
+        let disk = ended.map(|ended| ended.disk);
         warn(format_args!("broker {number} has stopped: {reason}; {}", restart_hint(number)));
         self.nodes.lock().expect("no thread should panic").remove(&self.endpoint(number));
         self.brokers[number - 1] = Slot::Down { disk, reason: Some(reason) };

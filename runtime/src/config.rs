@@ -176,9 +176,12 @@ fn is_known(name: &str) -> bool {
 impl Resolved {
     /// Sets a reconnect backoff of 1 to 30 seconds, because a service must outlast long outages.
     fn set_reconnect_backoff(&mut self) {
-        let (base, max) = (Duration::from_secs(1), Duration::from_secs(30));
-        (self.producer.reconnect_backoff, self.producer.reconnect_backoff_max) = (base, max);
-        (self.consumer.reconnect_backoff, self.consumer.reconnect_backoff_max) = (base, max);
+        let base = Duration::from_secs(1);
+        let max = Duration::from_secs(30);
+        self.producer.reconnect_backoff = base;
+        self.producer.reconnect_backoff_max = max;
+        self.consumer.reconnect_backoff = base;
+        self.consumer.reconnect_backoff_max = max;
     }
 
     fn set(&mut self, name: &str, value: &str) -> Result<(), SettingError> {

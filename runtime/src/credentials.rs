@@ -57,7 +57,8 @@ impl Jaas {
     pub fn read(text: &str, mechanism: Mechanism) -> Result<Jaas, SettingError> {
         let module = mechanism.module();
         let mut tokens = Tokens(text);
-        let (given, flag) = (tokens.next(), tokens.next());
+        let given = tokens.next();
+        let flag = tokens.next();
         let flags = ["required", "requisite", "sufficient", "optional"];
         let is_flag = |flag: String| flags.contains(&&*flag.to_lowercase());
         if given.as_deref() != Some(module) || !flag.is_some_and(is_flag) {
@@ -109,7 +110,8 @@ impl Iterator for Tokens<'_> {
             self.0 = rest;
             return Some(word.to_owned());
         }
-        let (mut word, mut letters) = (String::new(), text[1..].char_indices());
+        let mut word = String::new();
+        let mut letters = text[1..].char_indices();
         while let Some((at, letter)) = letters.next() {
             match letter {
                 '\\' => word.extend(letters.next().map(|(_, letter)| letter)),

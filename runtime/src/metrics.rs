@@ -108,7 +108,8 @@ impl Metrics {
     }
 
     pub fn of_broker(broker: &Broker) -> Self {
-        let (image, node) = (broker.image(), broker.setup().server.node);
+        let image = broker.image();
+        let node = broker.setup().server.node;
         let led = || image.partitions().filter(|(_, partition)| partition.leader == node);
         let behind = led().filter(|(_, partition)| partition.isr.len() < partition.replicas.len());
         let mut metrics = Metrics::default();

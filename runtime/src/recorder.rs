@@ -71,8 +71,10 @@ impl Recorder {
     }
 
     fn to(path: &Path, file: impl Write + Send + 'static, start: Start) -> Recorder {
-        let ((steps, taken), waiting) = (channel(), Arc::<AtomicUsize>::default());
-        let (path, left) = (path.to_owned(), Arc::clone(&waiting));
+        let (steps, taken) = channel();
+        let waiting = Arc::<AtomicUsize>::default();
+        let path = path.to_owned();
+        let left = Arc::clone(&waiting);
         let write = move || {
             if let Err(error) = write(file, start, &taken, &left) {
                 let file_name = path.display();
@@ -100,7 +102,8 @@ impl Recorder {
     }
 
     fn pass(&mut self, effects: Option<Vec<Effect>>) {
-        let (Some((now, input)), Some(steps)) = (self.given.take(), &self.steps) else { return };
+        let Some((now, input)) = self.given.take() else { return };
+        let Some(steps) = &self.steps else { return };
         let appended = effects
             .iter()
             .flatten()
@@ -177,8 +180,8 @@ mod tests {
         };
         let controller = ControllerConfig::default();
         let setup = ControllerSetup { server, controller, with_brokers: false };
-        let (release, setup) = (String::new(), Setup::Controller(Arc::new(setup)));
-        Start { release, setup, seed: [0; 32], survived: Survived::default() }
+        let setup = Setup::Controller(Arc::new(setup));
+        Start { release: String::new(), setup, seed: [0; 32], survived: Survived::default() }
     }
 
     struct Full;

@@ -126,7 +126,8 @@ impl NodeContext {
         disk_state: &Survived,
     ) -> Result<Recorder, StorageError> {
         let Some(path) = &self.record else { return Ok(Recorder::default()) };
-        let (release, disk_state) = (env!("CARGO_PKG_VERSION").to_owned(), disk_state.clone());
+        let release = env!("CARGO_PKG_VERSION").to_owned();
+        let disk_state = disk_state.clone();
         Recorder::open(path, Start { release, setup, seed, survived: disk_state })
     }
 
@@ -148,7 +149,8 @@ impl NodeContext {
         check_owner(&disk_state, node)?;
         if disk_state.file(FileKey::MetaProperties).is_none() {
             let properties = MetaProperties { cluster_id: CLUSTER_ID.into(), node, directory };
-            let (file, value) = (FileKey::MetaProperties, properties.encode());
+            let file = FileKey::MetaProperties;
+            let value = properties.encode();
             disk.execute(Effect::Save { file, value: value.clone() })
                 .expect("saving a file is a disk effect");
             disk_state.files.insert(0, (file, value));
@@ -267,7 +269,8 @@ fn controller_status(controller: &Controller) -> Status {
 }
 
 fn broker_status(broker: &Broker) -> Status {
-    let (image, node) = (broker.image(), broker.setup().server.node);
+    let image = broker.image();
+    let node = broker.setup().server.node;
     // Ignore the registration of a previous incarnation.
     let known = image.brokers.get(&node);
     let known = known.is_some_and(|known| !known.fenced && known.epoch == broker.epoch());

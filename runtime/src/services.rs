@@ -30,8 +30,8 @@ impl Services {
                 args.push("--instance=up".into());
             }
             let health = Some(listen.clone());
-            let (name_of, settings) = (name.to_owned(), Vec::new());
-            let child = Child::new(Program { name: name_of, args, settings, health });
+            let name_of = name.to_owned();
+            let child = Child::new(Program { name: name_of, args, settings: Vec::new(), health });
             Service { name, listen, child }
         };
         Services(SERVICES.into_iter().zip(listen).map(service).collect())

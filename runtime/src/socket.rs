@@ -115,8 +115,10 @@ async fn handle_requests(
     let AuthenticatedConnection { mut frames, mut write, peer, mut login } = client;
     // This is how Java formats an address without a host name.
     let host: Arc<str> = format!("/{}", peer.host).into();
-    let (mut pending, idle) = (Pending::default(), acceptor.limits.idle);
-    let (mut last_activity, idle_timer) = (Instant::now(), tokio::time::sleep(idle));
+    let mut pending = Pending::default();
+    let idle = acceptor.limits.idle;
+    let mut last_activity = Instant::now();
+    let idle_timer = tokio::time::sleep(idle);
     tokio::pin!(idle_timer);
     loop {
         tokio::select! {
@@ -204,7 +206,8 @@ impl ConnectionContext {
         let mut last_errors = self.last_errors.lock().expect("the lock should not be poisoned");
         let (last, times) = last_errors.entry(of.clone()).or_default();
         if *last != error {
-            (*last, *times) = (error, 0);
+            *last = error;
+            *times = 0;
         }
         *times = times.saturating_add(1);
         if *times == threshold {

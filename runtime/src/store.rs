@@ -40,7 +40,8 @@ impl Default for Memory {
 
 impl Store for Memory {
     fn ask(&self, request: StoreRequest) -> StoreFuture<'_> {
-        let (from, correlation) = (ConnId::inbound(0), CorrelationId(0));
+        let from = ConnId::inbound(0);
+        let correlation = CorrelationId(0);
         let request = Arc::new(Request::Store(request));
         let mut out = Effects::new();
         let input = Input::Request { from, correlation, request };

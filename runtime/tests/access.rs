@@ -14,7 +14,10 @@ fn allow_write_request(prefix: &str) -> Vec<u8> {
         let length = i16::try_from(text.len()).expect("short");
         [&length.to_be_bytes()[..], text.as_bytes()].concat()
     };
-    let (topic, prefixed, write, allow) = ([2], [4], [4], [3]);
+    let topic = [2];
+    let prefixed = [4];
+    let write = [4];
+    let allow = [3];
     let body = [
         &[0, 0, 0, 1][..],
         &topic,
@@ -30,7 +33,8 @@ fn allow_write_request(prefix: &str) -> Vec<u8> {
 
 #[test]
 fn an_acl_survives_a_crash() {
-    let (data, port) = (Directory::new("access"), free_ports(1));
+    let data = Directory::new("access");
+    let port = free_ports(1);
     let start = |super_users: &str| {
         up(&data.0, port, &["--brokers", "1", "--set", STANDARD, "--set", super_users])
     };

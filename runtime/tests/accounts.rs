@@ -69,7 +69,8 @@ fn send_until_decided(port: u16, body: &str, rng: &mut u32) -> bool {
 /// Sends requests one at a time, and repeats some after they complete. Returns each request and
 /// whether it was accepted.
 fn use_ledger(port: u16, user: u32, over: &AtomicBool) -> Vec<(LedgerRequest, bool)> {
-    let (mut done, mut rng) = (Vec::new(), std::process::id() ^ (user << 16));
+    let mut done = Vec::new();
+    let mut rng = std::process::id() ^ (user << 16);
     while !over.load(Ordering::Relaxed) {
         let request = random_request(format!("{user}-{}", done.len()), &mut rng);
         let body = serde_json::to_string(&request).expect("the write should succeed");

@@ -35,7 +35,8 @@ pub fn member(service: &str, bootstrap: &str, number: usize) -> Option<Command> 
         skipped(&format!("the {service} service is missing; run cargo build --workspace"));
         return None;
     }
-    let (mut member, name) = (Command::new(program), format!("{service}-{number}"));
+    let mut member = Command::new(program);
+    let name = format!("{service}-{number}");
     member.env("KAFKA_BROKERS", bootstrap).env("KAFKA_CLIENT_ID", &name);
     member.env("KAFKA_GROUP_INSTANCE_ID", &name).stderr(Stdio::null());
     Some(member)
@@ -54,9 +55,11 @@ pub fn kill_repeatedly(
     members: &mut [TestProcess],
     start: impl Fn(usize) -> TestProcess,
 ) -> [usize; 2] {
-    let (started, kill_phase) = (Instant::now(), duration(SECONDS));
+    let started = Instant::now();
+    let kill_phase = duration(SECONDS);
     let each = |of: usize, seed: u32, replace: &mut dyn FnMut(usize)| {
-        let (mut kills, mut rng) = (0, std::process::id() ^ seed);
+        let mut kills = 0;
+        let mut rng = std::process::id() ^ seed;
         while started.elapsed() < kill_phase {
             thread::sleep(PACE);
             replace(random_index(&mut rng, of));
@@ -79,7 +82,8 @@ fn send(bootstrap: &str, started: Instant, over: &AtomicBool) -> usize {
     let mut producer = seedlog();
     producer.args(["produce", "--topic", "orders", "--bootstrap", bootstrap]);
     producer.args(["--key-separator", ":"]);
-    let (mut producer, mut sent) = (TestProcess::start(&mut producer), 0);
+    let mut producer = TestProcess::start(&mut producer);
+    let mut sent = 0;
     while !over.load(Ordering::Relaxed) {
         let now = started.elapsed().as_millis();
         for customer in 0..CUSTOMERS {
@@ -122,12 +126,14 @@ fn read(
 
 /// Waits for all records, and a little longer for any duplicates.
 fn await_records(seen: &AtomicUsize, sent: usize) {
-    let (mut last, mut since) = (0, Instant::now());
+    let mut last = 0;
+    let mut since = Instant::now();
     while last < sent && since.elapsed() < TIMEOUT {
         thread::sleep(Duration::from_millis(100));
         let now = seen.load(Ordering::Relaxed);
         if now > last {
-            (last, since) = (now, Instant::now());
+            last = now;
+            since = Instant::now();
         }
     }
     thread::sleep(Duration::from_secs(3));
@@ -143,7 +149,9 @@ pub fn each_record_has_one_copy(bootstrap: &str, replace: Replace<'_>) {
         TestProcess::start(&mut member("copy", bootstrap, number).expect("it should exist"))
     };
     let mut copiers: Vec<TestProcess> = (0..COPIERS).map(start).collect();
-    let (started, over, seen) = (Instant::now(), AtomicBool::new(false), AtomicUsize::new(0));
+    let started = Instant::now();
+    let over = AtomicBool::new(false);
+    let seen = AtomicUsize::new(0);
     let (kills, sent, copies) = thread::scope(|scope| {
         let mut reader = seedlog();
         reader.args(["consume", "--topic", "copies", "--from-beginning", "--bootstrap", bootstrap]);

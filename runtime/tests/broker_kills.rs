@@ -67,7 +67,9 @@ fn process_kills_cause_no_loss_duplicates_or_partial_transactions() {
     let mut brokers = nodes.brokers(SETTINGS);
     let mut client = program.start(&nodes.bootstrap(), "", &[]);
     assert_eq!(client.next(), "writing");
-    let (started, mut turn, mut rng) = (Instant::now(), 0, std::process::id());
+    let started = Instant::now();
+    let mut turn = 0;
+    let mut rng = std::process::id();
     while started.elapsed() < kill_phase {
         thread::sleep(PACE);
         turn += 1;

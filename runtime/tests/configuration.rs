@@ -51,7 +51,8 @@ fn start(dir: &Directory, port: u16, roles: &str, id: u16) -> (TestProcess, Stri
 
 #[test]
 fn a_combined_node_starts_and_keeps_its_records_and_cluster_id() {
-    let (dir, port) = (Directory::new("combined"), free_ports(2));
+    let dir = Directory::new("combined");
+    let port = free_ports(2);
     let (mut node, line) = start(&dir, port, "broker,controller", 1);
     let broker = format!("localhost:{port}");
     assert_eq!(line, format!("bootstrap: {broker}"));
@@ -67,7 +68,8 @@ fn a_combined_node_starts_and_keeps_its_records_and_cluster_id() {
 
 #[test]
 fn a_broker_finds_the_quorum_through_its_bootstrap_servers() {
-    let (dir, port) = (Directory::new("bootstrap"), free_ports(2));
+    let dir = Directory::new("bootstrap");
+    let port = free_ports(2);
     let (_controller, line) = start(&dir, port, "controller", 1);
     assert_eq!(line, format!("controller 1 listens on 127.0.0.1:{}", port + 1), "only loopback");
     let (_broker, line) = start(&dir, port, "broker", 2);
@@ -78,7 +80,8 @@ fn a_broker_finds_the_quorum_through_its_bootstrap_servers() {
 fn clusters_have_distinct_ids_and_advertise_the_configured_address() {
     let mut ids = Vec::new();
     for more in ["--in-process", "--processes"] {
-        let (data, port) = (Directory::new("advertised"), free_ports(2));
+        let data = Directory::new("advertised");
+        let port = free_ports(2);
         let advertised = "advertised.listeners=PLAINTEXT://mapped.invalid:29092";
         let (_cluster, bootstrap) =
             up(&data.0, port, &["--brokers", "2", more, "--set", advertised]);

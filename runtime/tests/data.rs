@@ -91,7 +91,8 @@ fn acknowledged_records_survive_any_shutdown() {
 /// The broker of a killed cluster holds its port for a moment, like this.
 #[test]
 fn a_port_that_is_about_to_be_free_is_waited_for() {
-    let (data, port) = (Directory::new("port"), free_ports(1));
+    let data = Directory::new("port");
+    let port = free_ports(1);
     let held = TcpListener::bind(("127.0.0.1", port)).expect("the port should be free");
     let dir = data.0.clone();
     let starting = thread::spawn(move || up(&dir, port, &["--brokers", "1"]).1);
@@ -104,7 +105,8 @@ pub fn copy(from: &Path, to: &Path) {
     std::fs::create_dir(to).expect("the directory should be created");
     for entry in std::fs::read_dir(from).expect("a directory") {
         let entry = entry.expect("the read should succeed");
-        let (path, copied) = (entry.path(), to.join(entry.file_name()));
+        let path = entry.path();
+        let copied = to.join(entry.file_name());
         if path.is_dir() {
             copy(&path, &copied);
         } else {

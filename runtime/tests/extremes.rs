@@ -216,7 +216,8 @@ fn one_request_creates_at_most_10000_partitions() {
 
 #[test]
 fn more_segments_and_connections_than_descriptors_stop_no_broker() {
-    let (data, port) = (Directory::new("descriptors"), free_ports(3).to_string());
+    let data = Directory::new("descriptors");
+    let port = free_ports(3).to_string();
     let start = || {
         let mut command = Command::new("sh");
         command.args(["-c", "ulimit -n 200 && exec \"$0\" \"$@\"", SEEDLOG, "up", "--port", &port]);

@@ -115,7 +115,8 @@ fn spawn(jars: &str, dir: &Path) -> Child {
 /// Returns the settings of a node. Brokers use consecutive ports from `first`, then controllers.
 fn properties(index: u16, nodes: u16, first: u16, dir: &Path) -> String {
     let voters = (0..nodes).map(|node| format!("{}@127.0.0.1:{}", node + 1, first + nodes + node));
-    let (port, controller) = (first + index, first + nodes + index);
+    let port = first + index;
+    let controller = first + nodes + index;
     format!(
         "process.roles=broker,controller\n\
          node.id={}\n\
@@ -171,7 +172,8 @@ fn apache_kafkas_groups_and_pipelines_survive_the_same() {
     let (outputs, first) = mpsc::channel();
     thread::scope(|scope| {
         for (_, pipeline, prefix) in &clients {
-            let (bootstrap, outputs) = (&bootstrap, outputs.clone());
+            let bootstrap = &bootstrap;
+            let outputs = outputs.clone();
             scope.spawn(move || {
                 each_output_once(pipeline, bootstrap, prefix, &PACED, |_| {
                     let _ = outputs.send(());

@@ -108,7 +108,8 @@ fn garbage_sent_to_a_controller_affects_only_its_connection() {
     let _broker = nodes.broker(0, FAST_SETTINGS);
     let of_controllers: Vec<i16> = [52, 53, 54, 56, 59, 62, 63, 67].into();
     let offered = |at: &str| served(at).into_iter().map(|(key, ..)| key).collect::<Vec<_>>();
-    let (controllers, brokers) = (offered(&nodes.at(3)), offered(&nodes.at(0)));
+    let controllers = offered(&nodes.at(3));
+    let brokers = offered(&nodes.at(0));
     assert!(of_controllers.iter().all(|key| controllers.contains(key)), "{controllers:?}");
     assert!(!of_controllers.iter().any(|key| brokers.contains(key)), "{brokers:?}");
     for key in of_controllers {

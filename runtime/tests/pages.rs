@@ -33,12 +33,14 @@ pub fn try_request(port: u16, route: &str, body: &str) -> std::io::Result<(u16, 
 fn a_broker_serves_health_readiness_and_metrics() {
     for more in [&[][..], &["--processes"]] {
         let ports = free_ports(4);
-        let (port, http) = (ports.to_string(), (ports + 2).to_string());
+        let port = ports.to_string();
+        let http = (ports + 2).to_string();
         let mut command = seedlog();
         command.args(["up", "--brokers", "2", "--port", &port, "--http", &http]).args(more);
         let (_cluster, bootstrap) = start_cluster(command.stderr(Stdio::null()));
         produce(&bootstrap, "one\ntwo\n");
-        let (mut led, mut ends) = (0, 0);
+        let mut led = 0;
+        let mut ends = 0;
         for http in [ports + 2, ports + 3] {
             assert_eq!(page(http, "/healthz"), (200, "ok\n".to_owned()));
             let (status, text) = page(http, "/readyz");

@@ -63,7 +63,8 @@ impl Nodes {
 
     /// Builds the command for a node with any ID. The port and directory depend on the index.
     fn command_as(&self, id: u16, kind: &str, index: u16, settings: &[&str]) -> Command {
-        let (id, listen) = (id.to_string(), self.at(index));
+        let id = id.to_string();
+        let listen = self.at(index);
         let mut command = seedlog();
         let voter = format!("{}@{}", self.brokers + 1, self.at(self.brokers));
         command.args([kind, "--id", &id, "--voters", &voter]);
@@ -76,7 +77,8 @@ impl Nodes {
 
     pub fn controller(&self, settings: &[&str]) -> TestProcess {
         let mut controller = self.start("controller", self.brokers, settings);
-        let (id, at) = (self.brokers + 1, self.at(self.brokers));
+        let id = self.brokers + 1;
+        let at = self.at(self.brokers);
         assert_eq!(controller.next(), format!("controller {id} listens on {at}"));
         controller
     }
@@ -147,7 +149,9 @@ fn acknowledged_records_survive_broker_kills_exactly_once() {
             }
             sent
         });
-        let (started, mut killed, mut rng) = (Instant::now(), Vec::new(), std::process::id());
+        let started = Instant::now();
+        let mut killed = Vec::new();
+        let mut rng = std::process::id();
         while started.elapsed() < KILL_PHASE {
             let index = random_index(&mut rng, brokers.len());
             nodes.replace(index, &mut brokers[index], &settings);

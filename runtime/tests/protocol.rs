@@ -34,7 +34,8 @@ pub fn send_request_as<R: Request>(
     let mut frame = BytesMut::new();
     frame.put_u32(body.len().try_into().expect("the request should fit"));
     frame.put(body);
-    let (mut stream, mut length) = (dial(bootstrap), [0; 4]);
+    let mut stream = dial(bootstrap);
+    let mut length = [0; 4];
     stream.write_all(&frame).and_then(|()| stream.read_exact(&mut length)).ok()?;
     let mut response = vec![0; u32::from_be_bytes(length).try_into().expect("a length")];
     stream.read_exact(&mut response).expect("the response should be complete");

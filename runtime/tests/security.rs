@@ -40,7 +40,8 @@ impl Secure {
     fn start(name: &str, settings: &str) -> Secure {
         let dir = Directory::create(name);
         let mut secure = Secure { dir, port: free_ports(6), nodes: Vec::new() };
-        let (trusted, other) = (authority("own"), authority("other"));
+        let trusted = authority("own");
+        let other = authority("other");
         secure.write("ca.pem", &trusted.pem());
         secure.write("other.pem", &other.pem());
         secure.certify("server.pem", &trusted, |_| {});
@@ -54,7 +55,8 @@ impl Secure {
             params.distinguished_name.push(DnType::OrganizationName, "shop");
         });
         let all = NAMES[..5].iter().map(|name| format!("{name}://{}", secure.at(name)));
-        let (all, controller) = (all.collect::<Vec<_>>().join(","), secure.at("CONTROLLER"));
+        let all = all.collect::<Vec<_>>().join(",");
+        let controller = secure.at("CONTROLLER");
         let path = |name| secure.dir.0.join(name).display().to_string();
         let text = format!(
             "controller.quorum.voters=9@{controller}\n\
@@ -131,7 +133,8 @@ impl Secure {
             1 => (PBKDF2_HMAC_SHA256, 32),
             _ => (PBKDF2_HMAC_SHA512, 64),
         };
-        let (salt, mut salted) = (b"its own salt", vec![0; length]);
+        let salt = b"its own salt";
+        let mut salted = vec![0; length];
         let rounds = ROUNDS.unsigned_abs().try_into().expect("it is not zero");
         derive(algorithm, rounds, salt, password.as_bytes(), &mut salted);
         let user = ScramCredentialUpsertion::default()
@@ -147,7 +150,8 @@ impl Secure {
 
     /// Runs `seedlog topic list`, and returns its exit code and output.
     fn tool(&self, listener: &str, config: &str) -> (Option<i32>, String) {
-        let (at, timeout) = (self.at(listener), ["--timeout", "3"]);
+        let at = self.at(listener);
+        let timeout = ["--timeout", "3"];
         let args = ["topic", "list", "--bootstrap", &at, "--config", config];
         let (code, stdout, stderr) = capture(seedlog().args(args).args(timeout));
         (code, stdout + &stderr)
@@ -173,7 +177,8 @@ fn scram(mechanism: &str, user: &str, password: &str) -> Vec<String> {
 fn only_valid_passwords_and_certificates_authenticate() {
     let secure = Secure::start("secure", "");
     (1..3).for_each(|mechanism| secure.add_user("bob", "top secret", mechanism));
-    let (right, wrong) = (jaas("ann", "secret"), jaas("ann", "guessed"));
+    let right = jaas("ann", "secret");
+    let wrong = jaas("ann", "guessed");
     let unproved = Some("invalid credentials with SASL mechanism SCRAM");
     let mutual = ["security.protocol=SSL", TRUST, "ssl.keystore.location=@ann.pem"];
     let by = |settings: &[&str]| -> Vec<String> {
@@ -228,7 +233,8 @@ fn only_valid_passwords_and_certificates_authenticate() {
 fn kcat_gets_the_address_of_the_listener_that_it_uses() {
     let Some(kcat) = kcat() else { return };
     let secure = Secure::start("kcat", "");
-    let (at, ca) = (secure.at("SASL_SSL"), secure.dir.0.join("ca.pem").display().to_string());
+    let at = secure.at("SASL_SSL");
+    let ca = secure.dir.0.join("ca.pem").display().to_string();
     let ca = format!("ssl.ca.location={ca}");
     let login = [SASL_SSL, &ca, BY_PLAIN, "sasl.username=ann"].map(|it| ["-X", it]).concat();
     let run_kcat = |args: &[&str], input: &str| {

@@ -55,7 +55,8 @@ impl Brokers for Served {
         let mut commands = Vec::new();
         for (topic, partitions) in state["topics"].as_object().into_iter().flatten() {
             for partition in list(partitions) {
-                let (index, isr) = (&partition["partition"], list(&partition["isr"]));
+                let index = &partition["partition"];
+                let isr = list(&partition["isr"]);
                 let mut behind = list(&partition["replicas"]);
                 behind
                     .retain(|it| !isr.contains(it) && down.iter().all(|down| down["name"] != *it));

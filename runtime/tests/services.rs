@@ -63,7 +63,8 @@ fn services_pass_records_on_and_are_started_again_when_they_die_or_hang() {
     command.args(["up", "--brokers", "2", "--services", "--port", &port.to_string()]);
     command.args(FAST_SETTINGS.iter().flat_map(|setting| ["--set", setting]));
     let (mut cluster, _) = start_cluster(command.stderr(Stdio::null()));
-    let (producer, consumer) = (port + 2, port + 3);
+    let producer = port + 2;
+    let consumer = port + 3;
     assert_eq!(cluster.next(), format!("producer: http://127.0.0.1:{producer}"));
     assert_eq!(cluster.next(), format!("consumer: http://127.0.0.1:{consumer}"));
 

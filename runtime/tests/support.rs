@@ -24,7 +24,8 @@ struct Watchdog {
 
 impl Watchdog {
     fn of(process: &Child) -> Watchdog {
-        let (id, (alive, dropped)) = (process.id().to_string(), mpsc::channel());
+        let id = process.id().to_string();
+        let (alive, dropped) = mpsc::channel();
         thread::spawn(move || {
             if dropped.recv_timeout(PROCESS_TIMEOUT) == Err(RecvTimeoutError::Timeout) {
                 succeeds("kill", &["-KILL", &id]);
@@ -269,7 +270,8 @@ pub fn cluster_of(
 
 /// Returns the command for `seedlog up` on free ports.
 pub fn up_command(brokers: u16) -> Command {
-    let (mut command, port) = (Command::new(SEEDLOG), free_ports(brokers).to_string());
+    let mut command = Command::new(SEEDLOG);
+    let port = free_ports(brokers).to_string();
     command.args(["up", "--brokers", &brokers.to_string(), "--port", &port]);
     command
 }

@@ -62,7 +62,8 @@ pub fn each_output_once(
     let running = [Mutex::new(start(0)), Mutex::new(start(1))];
     let workers = Workers { start: &start, running, over: AtomicBool::new(false) };
     let mut watcher = start_client(&["watch", load.records]);
-    let (mut turns, mut kills) = (0, 0);
+    let mut turns = 0;
+    let mut kills = 0;
     thread::scope(|scope| {
         scope.spawn(|| workers.await_progress());
         // Stops the other thread even if this one panics.

@@ -28,7 +28,8 @@ struct InMemory {
 
 impl Processor for InMemory {
     fn process(&mut self, request: &ConsumedRecord, context: &mut Context<'_>) {
-        let (Some(seat), Some(buyer)) = (&request.key, &request.value) else { return };
+        let Some(seat) = &request.key else { return };
+        let Some(buyer) = &request.value else { return };
         // The bug: in-memory state is lost in a crash, and is not available to the instance that
         // takes over the partitions.
         if self.sold.insert(seat.clone()) {
@@ -45,7 +46,8 @@ struct Stateful {
 
 impl Processor for Stateful {
     fn process(&mut self, request: &ConsumedRecord, context: &mut Context<'_>) {
-        let (Some(seat), Some(buyer)) = (&request.key, &request.value) else { return };
+        let Some(seat) = &request.key else { return };
+        let Some(buyer) = &request.value else { return };
         if context.get(seat).is_none() {
             context.set(seat.clone(), Some(buyer.clone()));
             context.emit(sale(&self.sales, seat, buyer));

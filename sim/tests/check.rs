@@ -266,10 +266,12 @@ fn an_earlier_rebalance_is_not_the_cause_of_reprocessing_after_a_power_loss() {
 
 #[test]
 fn causes_and_fixes_use_the_settings_of_librdkafka() {
-    let (file, text) = ("producer.conf", "enable.idempotence=true\nrequest.timeout.ms=1000");
+    let file = "producer.conf";
+    let text = "enable.idempotence=true\nrequest.timeout.ms=1000";
     let expected = ["wait up to socket.timeout.ms=60000", "producer.conf: socket.timeout.ms=10000"];
     assert_reports("socket", file, text, " --client librdkafka --claim blocked=59s", &expected);
-    let (file, text) = ("rdkafka.conf", "enable.idempotence=true\nmessage.timeout.ms=5000");
+    let file = "rdkafka.conf";
+    let text = "enable.idempotence=true\nmessage.timeout.ms=5000";
     let expected = ["message.timeout.ms=5000 expired", ":2: message.timeout.ms=300000"];
     assert_reports("timeout", file, text, "", &expected);
 }
@@ -362,8 +364,8 @@ fn variables_in_a_directory_do_not_hide_a_loss() {
 
 #[test]
 fn a_loss_that_depends_on_an_unknown_value_is_undecided() {
-    let (file, text) =
-        ("server.properties", "default.replication.factor=3\nmin.insync.replicas=${ISR}");
+    let file = "server.properties";
+    let text = "default.replication.factor=3\nmin.insync.replicas=${ISR}";
     let folder = folder("unknown-isr", 0, "");
     write(&folder, file, text);
     let (code, out, _) = sim(&folder, "check server.properties -v --seeds 1 --claim lost=0");
@@ -372,7 +374,8 @@ fn a_loss_that_depends_on_an_unknown_value_is_undecided() {
 
 #[test]
 fn the_default_acks_of_an_old_client_loses_records() {
-    let (folder, file) = (folder("old-client", 0, ""), "src/main/resources/application.yml");
+    let folder = folder("old-client", 0, "");
+    let file = "src/main/resources/application.yml";
     let text = "micronaut.application.name: shop\nkafka.bootstrap.servers: localhost:9092";
     write(&folder, file, text);
     write(&folder, "gradle.properties", "micronautVersion=2.3.3");

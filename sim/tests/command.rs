@@ -34,8 +34,10 @@ fn merged_shards_equal_the_sweep_and_missing_runs_fail() {
     let part = |commit: &str, index: &str| {
         sim(sweep, &[commit, "--shard", "auto/2"], &[("JOB_COMPLETION_INDEX", index)]).1
     };
-    let (first, second) = (part("c0ffee", "0"), part("c0ffee", "1"));
-    let (one, other) = (file("one", &first), file("other", &second.replace('\n', "\r\n")));
+    let first = part("c0ffee", "0");
+    let second = part("c0ffee", "1");
+    let one = file("one", &first);
+    let other = file("other", &second.replace('\n', "\r\n"));
     assert_eq!(sim("merge --json", &[&other, &one, &other], &[]), sim(sweep, &["c0ffee"], &[]));
     for (text, code, expected) in [
         (String::new(), 3, "2 of 5 runs are missing"),
@@ -118,7 +120,8 @@ fn a_share_of_undecided_runs_can_be_tolerated() {
     let with = |name, verdict| {
         file(name, &output.replacen("\"verdict\":\"held\"", &format!("\"verdict\":{verdict:?}"), 1))
     };
-    let (undecided, violated) = (with("undecided", "undecided"), with("violated", "violated"));
+    let undecided = with("undecided", "undecided");
+    let violated = with("violated", "violated");
     for (percent, part, code) in
         [("19", &undecided, 3), ("20", &undecided, 0), ("100", &violated, 1)]
     {

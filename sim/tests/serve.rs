@@ -183,7 +183,8 @@ fn a_web_page_cannot_drive_the_api() {
 
 #[test]
 fn a_scenario_is_served_with_its_faults_and_replays_to_the_same_digest() {
-    let (file, page) = (temporary("served.rec"), temporary("served.html"));
+    let file = temporary("served.rec");
+    let page = temporary("served.html");
     let server = Server::start(&["scenarios/broker_failover.toml", "--json", "--record", &file]);
     assert!(serves(&server.brokers[0]));
     assert_eq!(server.run(&["wait acked >= 5", "leader-election topic=orders"]).0, 0);
@@ -215,7 +216,8 @@ fn a_recording_of_format_1_replays() {
 #[test]
 fn the_registry_keeps_schemas_has_outages_and_rejects_web_pages() {
     let mut server = Server::start(&[]);
-    let (host, control) = ("Host: localhost", server.control.clone());
+    let host = "Host: localhost";
+    let control = server.control.clone();
     let cluster = server.http("GET /clusters/1", host, "").1;
     server.control = cluster["registry"].as_str().expect("a URL").replace("http://", "");
     let registered = server.http("POST /subjects/a/versions", host, r#"{"schema":"\"long\""}"#);

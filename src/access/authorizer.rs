@@ -40,7 +40,8 @@ impl Authorizer {
         if self.is_super(peer) {
             return true;
         }
-        let (mut found, mut allowed) = (false, false);
+        let mut found = false;
+        let mut allowed = false;
         for acl in acls.covering(kind, name) {
             found = true;
             if acl.binds(peer) && acl.covers(operation) {

@@ -122,7 +122,8 @@ fn allows_somewhere_requires_an_allow_that_is_not_fully_denied() {
     ];
     let authorizer = Authorizer::new(Arc::default(), false);
     for (texts, expected) in table {
-        let (acls, write) = (rules(texts), Operation::Write);
+        let acls = rules(texts);
+        let write = Operation::Write;
         let found = authorizer.allows_somewhere(&acls, &ann(), write, ResourceType::Topic);
         assert_eq!(found, *expected, "{texts:?}");
     }
@@ -163,7 +164,8 @@ fn filter_matches_on_each_field() {
 
 #[test]
 fn acls_are_deduplicated_and_removable() {
-    let (one, other) = ("allow ann Read Topic orders", "allow ann Alter Cluster kafka-cluster");
+    let one = "allow ann Read Topic orders";
+    let other = "allow ann Alter Cluster kafka-cluster";
     let mut acls = rules(&[one, one, other]);
     assert_eq!(acls.iter().count(), 2);
     acls.remove(&rule(one));

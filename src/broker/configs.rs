@@ -199,7 +199,8 @@ fn group(image: &Image, resource: &ConfigResource) -> Vec<ConfigEntry> {
         let values = image.broker_values(name).into_iter();
         let all = values.chain(known.default.map(|value| (value.into(), ConfigSource::Default)));
         synonyms.extend(all.map(|(value, source)| ConfigSynonym::new(name, value, source)));
-        let (value, source) = (synonyms[0].value.clone(), synonyms[0].source);
+        let value = synonyms[0].value.clone();
+        let source = synonyms[0].source;
         config_entry(known, Some(&value), source, synonyms, false)
     };
     known::of_groups().map(entry).collect()
@@ -215,8 +216,14 @@ fn client_metrics(image: &Image, resource: &ConfigResource) -> Vec<ConfigEntry> 
         ("metrics", Kind::List, "", "Which metrics clients send."),
     ];
     let entry = |(name, kind, default, doc)| {
-        let (reach, rule) = (Reach::Dynamic, Rule::Any);
-        let known = Known { name, kind, default: Some(default), rule, reach, about: doc };
+        let known = Known {
+            name,
+            kind,
+            default: Some(default),
+            rule: Rule::Any,
+            reach: Reach::Dynamic,
+            about: doc,
+        };
         match overrides.and_then(|overrides| overrides.get(name)) {
             Some(value) => {
                 let source = ConfigSource::ClientMetrics;

@@ -94,7 +94,8 @@ impl ControllerChannel {
     /// Returns `None` if no timer is needed: while there is no controller or the connection is
     /// being opened, another input triggers the send.
     pub(super) fn when(&self, connection: Connection, send_at: Option<Instant>) -> Option<Instant> {
-        let (send_at, peer) = (send_at?, (self.target?, connection));
+        let send_at = send_at?;
+        let peer = (self.target?, connection);
         if self.channels.is_dialling(&peer) {
             return None;
         }

@@ -120,7 +120,8 @@ impl ControllerRequests {
     #[cold]
     fn send_isr_changes(&mut self, now: Now, node: &Node, out: &mut Effects) {
         let deadline = now.mono + node.setup.broker.request_timeout;
-        let (node, broker_epoch) = (node.id(), node.lifecycle.epoch());
+        let broker_epoch = node.lifecycle.epoch();
+        let node = node.id();
         let partitions = self.isr_changes.send();
         let request = AlterPartitionRequest { node, broker_epoch, partitions };
         let request = Arc::new(Request::AlterPartition(request));
@@ -139,7 +140,8 @@ impl ControllerRequests {
         let is_ready = |at: Option<Instant>| at.is_some_and(|at| at <= now.mono);
         if node.lifecycle.is_registered() && is_ready(self.producer_ids.next_send()) {
             self.producer_ids.on_sent();
-            let (node, epoch) = (node.id(), node.lifecycle.epoch());
+            let epoch = node.lifecycle.epoch();
+            let node = node.id();
             let request = AllocateProducerIdsRequest { node, epoch };
             let request = Arc::new(Request::AllocateProducerIds(request));
             self.channel.send(
@@ -329,7 +331,8 @@ impl ControllerRequests {
 
 impl Component for ControllerRequests {
     fn deadline(&self) -> Option<Instant> {
-        let (forwards, ids) = (self.forwards.deadline(), self.producer_ids.deadline());
+        let forwards = self.forwards.deadline();
+        let ids = self.producer_ids.deadline();
         earliest([forwards, ids, self.channel.deadline()])
     }
 

@@ -239,7 +239,8 @@ fn available(replicas: &Replicas<'_>, request: &FetchRequest) -> u64 {
 /// Returns whether `max_bytes` are available. Waiting cannot add to the response then, even if its
 /// whole batches have fewer than `min_bytes`.
 fn is_full(replicas: &Replicas<'_>, request: &FetchRequest) -> bool {
-    let (ctx, reader) = (replicas.ctx(), Reader::of_request(request));
+    let ctx = replicas.ctx();
+    let reader = Reader::of_request(request);
     let bytes = request.partitions.iter().filter_map(|partition| {
         let replica = replicas.named(&partition.topic, partition.partition).ok()?;
         let unlimited = FetchPartition { max_bytes: u32::MAX, ..partition.clone() };

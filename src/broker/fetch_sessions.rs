@@ -137,7 +137,8 @@ impl CachedSession {
         }
         self.active.retain(|key| self.partitions.contains_key(key));
         self.epoch = FetchSession::next_epoch(header.epoch);
-        (self.reader, self.fetched_at) = (reader, replicas.now.mono);
+        self.reader = reader;
+        self.fetched_at = replicas.now.mono;
     }
 
     /// Removes the partitions without news from an incremental response, and finds those that have
@@ -188,7 +189,8 @@ impl FetchSessions {
         request: &FetchRequest,
     ) -> Result<Option<FetchRequest>, ErrorCode> {
         let Some(header) = &request.session else { return Ok(None) };
-        let (mut id, is_full) = (header.id, matches!(header.epoch, 0 | FetchSession::CLOSE));
+        let mut id = header.id;
+        let is_full = matches!(header.epoch, 0 | FetchSession::CLOSE);
         if is_full {
             self.close((conn, id), replicas.partitions);
             if header.epoch == FetchSession::CLOSE || !self.make_room(replicas, request) {

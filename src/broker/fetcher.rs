@@ -69,7 +69,8 @@ impl Fetcher {
     ) -> Option<(Vec<FetchPartition>, FetchSession)> {
         let ctx = replicas.ctx();
         let next_fetch = |id: &PartitionId| replicas.partitions.get(*id)?.fetch_request(&ctx);
-        let (mut fetches, mut forgotten) = (Vec::new(), Vec::new());
+        let mut fetches = Vec::new();
+        let mut forgotten = Vec::new();
         let changed = core::mem::take(&mut self.changed);
         if !self.session.is_open() {
             fetches.reserve(self.partitions.len());
@@ -92,7 +93,8 @@ impl Fetcher {
 
     /// Ends the session after a request has failed. Returns all that the request was fetching.
     fn abandon(&mut self, sent: &Request) -> Vec<FetchPartition> {
-        let (sent, cached) = (fetch_of(sent), self.session.reset());
+        let sent = fetch_of(sent);
+        let cached = self.session.reset();
         if sent.is_incremental() { cached } else { sent.partitions.clone() }
     }
 }
@@ -254,7 +256,8 @@ impl Fetchers {
 
     #[inline(never)]
     fn fetch_from(&mut self, replicas: &Replicas<'_>, leader: NodeId, out: &mut Effects) {
-        let (now, ctx) = (replicas.now, replicas.ctx());
+        let now = replicas.now;
+        let ctx = replicas.ctx();
         let Fetchers { channels, leaders, dial_at, .. } = self;
         let Some(fetcher) = leaders.get_mut(&leader) else { return };
         if channels.in_flight(&leader) > 0 {
@@ -302,7 +305,8 @@ impl Fetchers {
         let Some((leader, sent)) = self.channels.answered(conn, correlation) else { return };
         self.runnable.insert(leader);
         let Some(fetcher) = self.leaders.get_mut(&leader) else { return };
-        let (request, ctx) = (fetch_of(&sent), replicas.ctx());
+        let request = fetch_of(&sent);
+        let ctx = replicas.ctx();
         let Response::Fetch(response) = response else {
             return failed(replicas, fetcher.abandon(&sent));
         };

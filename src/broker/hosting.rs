@@ -103,7 +103,8 @@ impl Partitions {
             }
         };
         if is_incomplete {
-            let (topic, end) = (topic.name.clone(), replica.log().end_offset());
+            let topic = topic.name.clone();
+            let end = replica.log().end_offset();
             out.note(Event::LogIncomplete { topic, partition: id.partition, end });
             self.leaderless.insert(id, true);
         }
@@ -133,7 +134,8 @@ impl Partitions {
     pub(super) fn leaderless_logs(&self, defects: Defects) -> BTreeMap<PartitionId, LogReport> {
         let report = |(id, is_incomplete): (&PartitionId, &bool)| {
             let replica = self.get(*id)?;
-            let (log, offset) = (replica.log(), replica.log().end_offset());
+            let log = replica.log();
+            let offset = replica.log().end_offset();
             let epoch = log.epoch_at(offset + -1).unwrap_or(LeaderEpoch::NONE);
             let report = LogReport {
                 leader_epoch: replica.leader_epoch(),

@@ -97,7 +97,8 @@ mod tests {
 
     #[test]
     fn one_request_at_a_time_carries_all_proposals() {
-        let (mut changes, now) = (IsrChanges::default(), Instant::ZERO);
+        let mut changes = IsrChanges::default();
+        let now = Instant::ZERO;
         assert_eq!(changes.next_send(), None);
         changes.propose(now, proposal(0, 1));
         changes.propose(now, proposal(1, 0));

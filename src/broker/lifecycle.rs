@@ -208,7 +208,9 @@ mod tests {
 
     #[test]
     fn a_broker_registers_before_it_sends_heartbeats() {
-        let (mut lifecycle, mut rng, now) = (lifecycle(), Rng::from_number(1), Instant::ZERO);
+        let mut lifecycle = lifecycle();
+        let mut rng = Rng::from_number(1);
+        let now = Instant::ZERO;
         let report = lifecycle.report(now, &setup(1), Offset(3), false);
         let LifecycleRequest::Register(request) = report else {
             panic!("registration comes first")
@@ -228,7 +230,9 @@ mod tests {
 
     #[test]
     fn rejected_registration_is_retried_after_a_backoff() {
-        let (mut lifecycle, mut rng, now) = (lifecycle(), Rng::from_number(1), Instant::ZERO);
+        let mut lifecycle = lifecycle();
+        let mut rng = Rng::from_number(1);
+        let now = Instant::ZERO;
         let _ = lifecycle.report(now, &setup(1), Offset(3), false);
         let response = BrokerRegistrationResponse {
             error: ErrorCode::DuplicateBrokerRegistration,
@@ -243,7 +247,9 @@ mod tests {
 
     #[test]
     fn was_unfenced_stays_true_after_the_broker_is_fenced_again() {
-        let (mut lifecycle, mut rng, now) = (lifecycle(), Rng::from_number(1), Instant::ZERO);
+        let mut lifecycle = lifecycle();
+        let mut rng = Rng::from_number(1);
+        let now = Instant::ZERO;
         let _ = lifecycle.report(now, &setup(1), Offset(3), false);
         let response = BrokerRegistrationResponse { error: ErrorCode::None, epoch: BrokerEpoch(9) };
         lifecycle.registered(now, &response, &mut rng);
@@ -265,7 +271,9 @@ mod tests {
 
     #[test]
     fn shutdown_is_allowed_only_after_it_was_requested() {
-        let (mut lifecycle, mut rng, now) = (lifecycle(), Rng::from_number(1), Instant::ZERO);
+        let mut lifecycle = lifecycle();
+        let mut rng = Rng::from_number(1);
+        let now = Instant::ZERO;
         let _ = lifecycle.report(now, &setup(1), Offset(3), false);
         let response = BrokerRegistrationResponse { error: ErrorCode::None, epoch: BrokerEpoch(9) };
         lifecycle.registered(now, &response, &mut rng);

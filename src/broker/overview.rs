@@ -82,7 +82,8 @@ fn topic_partitions(
         names = image.names.keys().cloned().collect();
     }
     let limit = usize::try_from(request.limit).unwrap_or(0).clamp(1, max);
-    let (mut left, mut topics) = (limit, Vec::new());
+    let mut left = limit;
+    let mut topics = Vec::new();
     for name in names.into_iter().filter(|name| from.is_none_or(|from| name >= from)) {
         if left == 0 {
             return DescribeTopicPartitionsResponse { topics, next: Some((name, 0)) };

@@ -146,7 +146,8 @@ impl Partitions {
     }
 
     pub(super) fn insert(&mut self, replica: Replica) {
-        let (id, log) = (replica.id(), replica.log().id());
+        let id = replica.id();
+        let log = replica.log().id();
         let other = self.by_log.insert(log, id);
         assert!(other.is_none(), "a log belongs to one replica");
         let hosted = Hosted { replica: Box::new(replica), is_touched: false };

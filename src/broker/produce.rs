@@ -92,7 +92,8 @@ fn claim(replicas: &Replicas<'_>, request: &ProduceRequest) -> Option<Verificati
         let id = replicas.find(&partition.topic, partition.partition).ok();
         let batch = single(&partition.records).ok();
         let header = batch.and_then(|batch| BatchHeader::parse(batch).ok());
-        let (Some(id), Some(header)) = (id, header) else { continue };
+        let Some(id) = id else { continue };
+        let Some(header) = header else { continue };
         let session = (header.producer_id, header.producer_epoch);
         if !header.is_transactional() || is_verified(replicas, id, session) {
             continue;

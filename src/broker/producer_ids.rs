@@ -145,7 +145,8 @@ mod tests {
 
     #[test]
     fn producers_wait_for_a_block_and_get_distinct_ids_in_order() {
-        let (mut ids, now) = (ProducerIds::default(), Instant::ZERO);
+        let mut ids = ProducerIds::default();
+        let now = Instant::ZERO;
         assert_eq!(ids.next_send(), None, "no block is requested before it is needed");
         for number in 1..=3 {
             assert_eq!(ids.take(now, client(number)), None);
@@ -168,7 +169,8 @@ mod tests {
 
     #[test]
     fn waiting_producer_times_out() {
-        let (mut ids, now) = (ProducerIds::default(), Instant::ZERO);
+        let mut ids = ProducerIds::default();
+        let now = Instant::ZERO;
         ids.take(now, client(1));
         ids.on_sent();
         ids.on_failure(now);

@@ -153,7 +153,8 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
         key: K,
         mut check: impl FnMut(&mut T, &mut W) -> WaitResult<K>,
     ) -> Vec<Parked<K, T, W>> {
-        let (mut done, mut index) = (Vec::new(), 0);
+        let mut done = Vec::new();
+        let mut index = 0;
         let Some(list) = self.watchers.get_index_of(&key) else { return done };
         while let Some(ticket) = self.watchers[list].get(index).copied() {
             let parked = self.parked[ticket.slot].as_mut();
@@ -161,7 +162,9 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
                 self.unwatch(list, index);
                 continue;
             };
-            let (mut all_wait, mut enough, mut new_keys) = (false, false, Vec::new());
+            let mut all_wait = false;
+            let mut enough = false;
+            let mut new_keys = Vec::new();
             parked.waits.retain_mut(|(at, wait)| {
                 if *at != key || all_wait || enough {
                     return true;

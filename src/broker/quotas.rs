@@ -16,8 +16,8 @@ pub(super) fn describe(
     request: &DescribeClientQuotasRequest,
 ) -> DescribeClientQuotasResponse {
     if let Err((error, message)) = check(&request.filters) {
-        let (message, entries) = (Some(message), Vec::new());
-        return DescribeClientQuotasResponse { error, message, entries };
+        let message = Some(message);
+        return DescribeClientQuotasResponse { error, message, entries: Vec::new() };
     }
     let passes = |entity: &QuotaEntity| {
         let exact = !request.strict || entity.len() == request.filters.len();
@@ -28,8 +28,11 @@ pub(super) fn describe(
         let quotas = quotas.iter().map(|(name, value)| (name.clone(), value.clone()));
         (entity.clone(), quotas.collect())
     });
-    let (error, message) = (ErrorCode::None, None);
-    DescribeClientQuotasResponse { error, message, entries: entries.collect() }
+    DescribeClientQuotasResponse {
+        error: ErrorCode::None,
+        message: None,
+        entries: entries.collect(),
+    }
 }
 
 fn is_bound(entity: &QuotaEntity, filter: &QuotaFilter) -> bool {
@@ -88,8 +91,11 @@ mod tests {
             entity(&[("ip", None)]),
         ];
         for (entity, offset) in all.iter().cloned().zip(0..) {
-            let (name, value) = ("producer_byte_rate".into(), Some("5".into()));
-            image.apply(&MetadataRecord::Quota { entity, name, value }, Offset(offset));
+            let value = Some("5".into());
+            image.apply(
+                &MetadataRecord::Quota { entity, name: "producer_byte_rate".into(), value },
+                Offset(offset),
+            );
         }
         let query = |filters: &[(&str, QuotaNames)], strict| {
             let filters = filters.iter();
@@ -104,7 +110,8 @@ mod tests {
             (response.error, found)
         };
         let ann = ("user", QuotaNames::One("ann".into()));
-        let (good, bad) = (ErrorCode::None, ErrorCode::InvalidRequest);
+        let good = ErrorCode::None;
+        let bad = ErrorCode::InvalidRequest;
         assert_eq!(query(&[], false), (good, [0, 1, 2, 3].into()));
         assert_eq!(query(slice::from_ref(&ann), false), (good, [0, 2].into()));
         assert_eq!(query(slice::from_ref(&ann), true), (good, [0].into()));

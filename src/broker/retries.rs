@@ -134,7 +134,8 @@ mod tests {
 
     #[test]
     fn request_is_retried_until_it_completes_or_expires() {
-        let (mut retries, now) = (Retries::new(BACKOFF), Instant::ZERO);
+        let mut retries = Retries::new(BACKOFF);
+        let now = Instant::ZERO;
         let late = now + Duration::from_secs(1);
         retries.add(now, Some(late), "who?");
         retries.add(now, None, "what?");
@@ -151,7 +152,8 @@ mod tests {
 
     #[test]
     fn new_connection_ends_every_backoff() {
-        let (mut retries, now) = (Retries::new(BACKOFF), Instant::ZERO + BACKOFF);
+        let mut retries = Retries::new(BACKOFF);
+        let now = Instant::ZERO + BACKOFF;
         retries.add(now, None, 'a');
         retries.add(now, None, 'b');
         retries.take_ready(now);

@@ -98,7 +98,10 @@ impl Rate {
 
     fn record(&mut self, now: Instant, window: Window, bytes: u64) {
         match self.0.back_mut().filter(|newest| now.since(newest.start) < window.sample()) {
-            Some(newest) => (newest.last, newest.bytes) = (now, newest.bytes + bytes),
+            Some(newest) => {
+                newest.last = now;
+                newest.bytes = newest.bytes + bytes;
+            }
             None => self.0.push_back(Sample { start: now, last: now, bytes }),
         }
     }
@@ -129,7 +132,8 @@ fn quota_of(
 
 impl Throttles {
     pub(super) fn new(config: &BrokerConfig) -> Self {
-        let (samples, seconds) = (config.quota_window_num, config.quota_window_size_seconds);
+        let samples = config.quota_window_num;
+        let seconds = config.quota_window_size_seconds;
         let window = Window { samples: samples.max(1), seconds: seconds.max(1) };
         Throttles { window, rates: BTreeMap::new(), metered: BTreeMap::new() }
     }
@@ -210,7 +214,8 @@ impl Throttles {
         metered: &Metered,
         response: Option<&mut Arc<Response>>,
     ) -> Duration {
-        let (window, response) = (self.window, response.map(Arc::make_mut));
+        let window = self.window;
+        let response = response.map(Arc::make_mut);
         let bytes = if let Some(Response::Fetch(fetch)) = &response {
             fetch.partitions.iter().map(|it| u64::from(it.records.size())).sum()
         } else {
@@ -227,7 +232,8 @@ impl Throttles {
         let time = rate.throttle_time(now, window, bytes, metered.limit);
         match response {
             Some(Response::Fetch(fetch)) if !time.is_zero() => {
-                (fetch.partitions, fetch.throttle_time) = (Vec::new(), time);
+                fetch.partitions = Vec::new();
+                fetch.throttle_time = time;
                 return time;
             }
             Some(Response::Produce(produce)) => produce.throttle_time = time,
@@ -256,7 +262,8 @@ mod tests {
 
     #[test]
     fn the_throttle_time_brings_the_rate_back_to_the_quota() {
-        let (window, mut rate) = (Window { samples: 11, seconds: 1 }, Rate::default());
+        let window = Window { samples: 11, seconds: 1 };
+        let mut rate = Rate::default();
         let mut send = |millis: u64, bytes| {
             let now = Instant::ZERO + Duration::from_millis(millis);
             let time = rate.throttle_time(now, window, bytes, 100);
@@ -271,9 +278,12 @@ mod tests {
 
     #[test]
     fn the_most_specific_quota_applies() {
-        let (ann, app): (Arc<str>, Arc<str>) = ("ann".into(), "app".into());
-        let (user, id) = ((USER, Some(&ann)), (CLIENT_ID, Some(&app)));
-        let (any_user, any_id) = ((USER, None), (CLIENT_ID, None));
+        let ann: Arc<str> = "ann".into();
+        let app: Arc<str> = "app".into();
+        let user = (USER, Some(&ann));
+        let id = (CLIENT_ID, Some(&app));
+        let any_user = (USER, None);
+        let any_id = (CLIENT_ID, None);
         let ascending: [&[_]; 8] = [
             &[any_id],
             &[id],
@@ -284,7 +294,8 @@ mod tests {
             &[user, any_id],
             &[user, id],
         ];
-        let (mut image, quota) = (Image::default(), ByteRate::Producer);
+        let mut image = Image::default();
+        let quota = ByteRate::Producer;
         for (parts, limit) in ascending.into_iter().zip(1_u64..) {
             let entity = parts.iter().map(|(kind, name)| (Arc::from(*kind), name.cloned()));
             let quotas = [(quota.name().into(), limit.to_string().into())];

@@ -85,7 +85,8 @@ impl FetchSessionHandler {
                 cached.watermarks = Some(fetched.watermarks());
             }
         }
-        (self.id, self.epoch) = (response.session_id, FetchSession::next_epoch(self.epoch));
+        self.id = response.session_id;
+        self.epoch = FetchSession::next_epoch(self.epoch);
     }
 
     /// Returns what a full response would say about a partition that the last response omitted.

@@ -174,7 +174,8 @@ mod tests {
 
     /// Returns the queued requests that these effects release.
     fn after(turns: &mut RequestQueues, effects: impl IntoIterator<Item = Effect>) -> Vec<Input> {
-        let (mut out, mut seen) = (Effects::new(), 0);
+        let mut out = Effects::new();
+        let mut seen = 0;
         effects.into_iter().for_each(|effect| out.push(effect));
         core::iter::from_fn(|| turns.next(&out, &mut seen)).collect()
     }
@@ -200,7 +201,8 @@ mod tests {
 
     #[test]
     fn a_muted_connection_is_not_read_until_its_throttle_time_has_passed() {
-        let (mut turns, until) = (RequestQueues::default(), Instant::from_nanos(9));
+        let mut turns = RequestQueues::default();
+        let until = Instant::from_nanos(9);
         turns.admit(request(1, 0));
         turns.mute(ConnId::inbound(1), until);
         assert_eq!(after(&mut turns, [respond(1, 0)]), []);
@@ -214,7 +216,8 @@ mod tests {
     #[test]
     fn closing_a_connection_drops_its_queued_requests() {
         for by_peer in [true, false] {
-            let (mut turns, conn) = (RequestQueues::default(), ConnId::inbound(1));
+            let mut turns = RequestQueues::default();
+            let conn = ConnId::inbound(1);
             turns.admit(request(1, 0));
             turns.admit(request(1, 1));
             if by_peer {

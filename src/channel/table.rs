@@ -71,7 +71,8 @@ const TRIGGERS: &[Trigger] = &[
 
 fn starts() -> [(&'static str, Pool); 6] {
     let backoff = Backoff { base: Duration::from_millis(50), max: Duration::from_secs(1) };
-    let (unknown, mut out) = (Pool::new(1, backoff), Effects::new());
+    let unknown = Pool::new(1, backoff);
+    let mut out = Effects::new();
     let mut dialling = unknown.clone();
     dialling.ready(NOW, &PEER, &endpoint(), &mut out);
     let mut open = dialling.clone();
@@ -109,7 +110,8 @@ fn the_transition_table_is_known() {
     for (name, start) in starts() {
         writeln!(table, "{name}: {}", describe(&start)).unwrap();
         for (event, trigger) in TRIGGERS {
-            let (mut pool, mut out) = (start.clone(), Effects::new());
+            let mut pool = start.clone();
+            let mut out = Effects::new();
             trigger(&mut pool, &mut out);
             let mut line = describe(&pool);
             for effect in out.as_slice() {

@@ -79,7 +79,8 @@ pub fn open_fetched(response: &mut Arc<Response>, codecs: Codecs) -> Option<Unre
             let failed = open_chunk(chunk, codecs, &mut opened);
             failure = failure.or_else(|| {
                 let (header, reason) = failed?;
-                let (offset, compression) = (header.base_offset, header.compression());
+                let offset = header.base_offset;
+                let compression = header.compression();
                 let partition = partition.partition;
                 Some(Unreadable { partition, offset, compression, why: reason })
             });

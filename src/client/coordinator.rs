@@ -227,7 +227,8 @@ mod tests {
             let mut network = Network::new([endpoint(1)].into(), config);
             network.metadata.update(&metadata(&[(1, 3)]));
             let coordinator = Coordinator::new(CoordinatorKind::Group, "g".into(), BACKOFF);
-            let (rng, out) = (Rng::from_number(1), Effects::new());
+            let rng = Rng::from_number(1);
+            let out = Effects::new();
             let mut fixture = Fixture { network, coordinator, rng, out };
             fixture.network.ready(Instant::ZERO, NodeId(1), &mut fixture.out);
             fixture.opens(0);
@@ -252,7 +253,8 @@ mod tests {
             let coordinators = [found].into();
             let response = FindCoordinatorResponse { coordinators };
             let response = Arc::new(Response::FindCoordinator(response));
-            let (conn, correlation) = (ConnId::outbound(3, 0), CorrelationId(lookup));
+            let conn = ConnId::outbound(3, 0);
+            let correlation = CorrelationId(lookup);
             let input = Input::Response { conn, correlation, response };
             let news = self.network.take(now, input, &mut self.rng, &mut self.out);
             let NetworkEvent::Response(_, (), response) = news else {
@@ -270,7 +272,8 @@ mod tests {
 
     #[test]
     fn coordinator_is_cached_until_it_returns_an_error() {
-        let (mut fixture, now) = (Fixture::new(), Instant::ZERO);
+        let mut fixture = Fixture::new();
+        let now = Instant::ZERO;
         assert_eq!(fixture.reach(now), Reach::Wait(None));
         assert_eq!(
             (fixture.reach(now), fixture.lookups()),
@@ -294,7 +297,8 @@ mod tests {
 
     #[test]
     fn failed_lookup_is_retried_with_backoff() {
-        let (mut fixture, now) = (Fixture::new(), Instant::ZERO);
+        let mut fixture = Fixture::new();
+        let now = Instant::ZERO;
         fixture.reach(now);
         fixture.found(now, 0, ErrorCode::CoordinatorNotAvailable, -1);
         let Reach::Wait(Some(at)) = fixture.reach(now) else { panic!("expected a backoff") };
@@ -308,7 +312,8 @@ mod tests {
 
     #[test]
     fn unreachable_coordinator_is_looked_up_again() {
-        let (mut fixture, now) = (Fixture::new(), Instant::ZERO);
+        let mut fixture = Fixture::new();
+        let now = Instant::ZERO;
         fixture.reach(now);
         fixture.found(now, 0, ErrorCode::None, 2);
         fixture.reach(now);

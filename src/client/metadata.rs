@@ -374,7 +374,8 @@ mod tests {
 
     #[test]
     fn leader_older_than_the_observed_epoch_is_ignored() {
-        let (orders, mut known) = (TopicName::from("orders"), Metadata::default());
+        let orders = TopicName::from("orders");
+        let mut known = Metadata::default();
         assert!(
             known.note_epoch(&orders, 0, LeaderEpoch(6).into()),
             "the epoch is recorded before any metadata arrives"
@@ -393,7 +394,8 @@ mod tests {
 
     #[test]
     fn epoch_of_another_topic_id_is_ignored() {
-        let (orders, mut known) = (TopicName::from("orders"), Metadata::default());
+        let orders = TopicName::from("orders");
+        let mut known = Metadata::default();
         let old = ObservedEpoch { topic: Uuid([8; 4]), epoch: LeaderEpoch(6) };
         known.note_epoch(&orders, 0, old);
         known.update(&metadata(&[(1, 0)]));
@@ -428,7 +430,8 @@ mod tests {
 
     #[test]
     fn a_cached_leader_follows_every_kind_of_change() {
-        let (mut known, mut cached) = (Metadata::default(), Cached::default());
+        let mut known = Metadata::default();
+        let mut cached = Cached::default();
         let mut look = |known: &Metadata| cached.get(known, || leader(known));
         assert_eq!(look(&known), None);
         known.update(&metadata(&[(1, 5)]));

@@ -96,8 +96,14 @@ pub fn listed(topic: &str, offset: i64, epoch: i32) -> Response {
 
 /// Returns a position without a leader epoch.
 pub fn position(topic: &str, partition: i32, offset: i64) -> Position {
-    let (offset, leader_epoch) = (Offset(offset), LeaderEpoch::NONE);
-    Position { topic: topic.into(), partition, offset, leader_epoch, metadata: None }
+    let offset = Offset(offset);
+    Position {
+        topic: topic.into(),
+        partition,
+        offset,
+        leader_epoch: LeaderEpoch::NONE,
+        metadata: None,
+    }
 }
 
 /// Changes the topic id, as if the topic had been recreated.

@@ -146,7 +146,8 @@ impl BrokerConfig {
     /// # Errors
     /// Returns a one-line message for the user.
     pub fn check_replicas(&self, brokers: u16) -> Result<(), String> {
-        let (all, log) = (i64::from(brokers), i64::from(self.transaction_log_replication_factor));
+        let all = i64::from(brokers);
+        let log = i64::from(self.transaction_log_replication_factor);
         let limits = [
             ("default.replication.factor", self.default_replication_factor.into(), all),
             ("offsets.topic.replication.factor", self.offsets_topic_replication_factor.into(), all),
@@ -208,7 +209,8 @@ fn take_over(
 impl ControllerConfig {
     /// Inherits from the broker config each setting that is still at its default.
     pub fn follow(&mut self, broker: &BrokerConfig) {
-        let (default, config) = (ControllerConfig::default(), self.clone());
+        let default = ControllerConfig::default();
+        let config = self.clone();
         take_over(broker, |name, value| {
             if name == "leader.imbalance.check.interval.seconds" {
                 let name = "leader.imbalance.check.interval.ms";
@@ -223,7 +225,8 @@ impl ControllerConfig {
 impl QuorumConfig {
     /// Inherits from the broker config each setting that is still at its default.
     pub fn follow(&mut self, broker: &BrokerConfig) {
-        let (default, config) = (QuorumConfig::default(), self.clone());
+        let default = QuorumConfig::default();
+        let config = self.clone();
         take_over(broker, |name, value| {
             if default.get(name) == config.get(name) { self.set(name, value) } else { Ok(()) }
         });

@@ -143,7 +143,8 @@ pub(super) fn pair(
     set: impl FnOnce(&str, &str) -> Result<(), String>,
 ) -> Result<Pair, String> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
-    let (name, value) = (name.trim(), value.trim());
+    let name = name.trim();
+    let value = value.trim();
     set(name, value).map_err(|error| match (broker_settings(name), names.contains(&name)) {
         (_, true) => error,
         ([(synonym, _), ..], false) => {

@@ -44,7 +44,8 @@ fn check_acl(acl: Option<&Acl>) -> Result<&Acl, String> {
         "an ACL must have a specific resource type and operation, a literal or prefixed pattern, \
          and a permission of allow or deny",
     )?;
-    let (pattern, principal) = (&acl.pattern, &acl.principal);
+    let pattern = &acl.pattern;
+    let principal = &acl.principal;
     if pattern.name.is_empty() {
         return Err("an ACL needs a resource name".into());
     }
@@ -119,7 +120,8 @@ fn alter(
     let credential = match upserted {
         Some(ScramUpsertion { credential, .. }) => {
             if !ITERATIONS.contains(&credential.iterations) {
-                let (min, max) = (ITERATIONS.start(), ITERATIONS.end());
+                let min = ITERATIONS.start();
+                let max = ITERATIONS.end();
                 let message = format!("expected from {min} to {max} iterations");
                 return Err((ErrorCode::UnacceptableCredential, Some(message)));
             }
@@ -185,7 +187,8 @@ mod tests {
         ];
         let mut draft = Draft::over(&mut image, Offset(100));
         let response = create_acls(&mut draft, &CreateAclsRequest { acls });
-        let (ok, bad) = (ErrorCode::None, ErrorCode::InvalidRequest);
+        let ok = ErrorCode::None;
+        let bad = ErrorCode::InvalidRequest;
         let errors: Vec<ErrorCode> = response.results.iter().map(|result| result.0).collect();
         assert_eq!(errors, [ok, ok, ok, bad, bad, bad, bad]);
         assert_eq!(draft.finish().len(), 2);
@@ -220,7 +223,8 @@ mod tests {
             server_key: Bytes::from_static(&[2; 32]),
             iterations,
         };
-        let (strong, none) = (Some(ScramMechanism::Sha256), None);
+        let strong = Some(ScramMechanism::Sha256);
+        let none = None;
         let table = [
             ("ann", strong, Some(4_096), ErrorCode::None),
             ("ann", strong, Some(4_095), ErrorCode::UnacceptableCredential),

@@ -112,7 +112,8 @@ fn forget_eligible(draft: &mut Draft<'_>, resource: &ConfigResource) {
     });
     let ids: Vec<PartitionId> = eligible.map(|(id, _)| id).collect();
     for id in ids {
-        let (elr, last_known_elr) = (Some(Vec::new()), Some(Vec::new()));
+        let elr = Some(Vec::new());
+        let last_known_elr = Some(Vec::new());
         let change = PartitionChange { elr, last_known_elr, ..PartitionChange::default() };
         draft.push(MetadataRecord::PartitionChange { id, change });
     }
@@ -129,7 +130,8 @@ pub(super) fn plan(
 ) -> Result<Vec<MetadataRecord>, ApiError> {
     let mut records = Vec::with_capacity(changes.len());
     let mut push = |name: &Arc<str>, value| {
-        let (resource, name) = (resource.clone(), name.clone());
+        let resource = resource.clone();
+        let name = name.clone();
         records.push(MetadataRecord::Config { resource, name, value });
     };
     for (at, change) in changes.iter().enumerate() {
@@ -338,7 +340,8 @@ mod tests {
         resource: &ConfigResource,
         (name, change): (&str, ConfigChange),
     ) -> (ErrorCode, Vec<MetadataRecord>) {
-        let (config, mut draft) = (fixture::config(), Draft::over(image, Offset(100)));
+        let config = fixture::config();
+        let mut draft = Draft::over(image, Offset(100));
         let change = AlterConfig { name: name.into(), change };
         let resources = [(resource.clone(), [change].into())].into();
         let request = AlterConfigsRequest { validate_only: false, resources };
@@ -388,13 +391,15 @@ mod tests {
     #[test]
     fn each_resource_type_validates_its_settings() {
         let mut image = fixture::image(&[1]);
-        let (all, one) = (ConfigResource::Broker(None), ConfigResource::Broker(Some(NodeId(1))));
+        let all = ConfigResource::Broker(None);
+        let one = ConfigResource::Broker(Some(NodeId(1)));
         let other = ConfigResource::Broker(Some(NodeId(2)));
-        let (group, metrics) =
-            (ConfigResource::Group("g".into()), ConfigResource::ClientMetrics("m".into()));
+        let group = ConfigResource::Group("g".into());
+        let metrics = ConfigResource::ClientMetrics("m".into());
         let logger = ConfigResource::Logger("1".into());
-        let (good, bad, invalid) =
-            (ErrorCode::None, ErrorCode::InvalidConfig, ErrorCode::InvalidRequest);
+        let good = ErrorCode::None;
+        let bad = ErrorCode::InvalidConfig;
+        let invalid = ErrorCode::InvalidRequest;
         let table = [
             (&all, "log.retention.ms", "5", good),
             (&all, "log.retention.ms", "x", invalid),
@@ -457,8 +462,10 @@ mod tests {
             fixture::set(&mut image, "t", "min.insync.replicas", "2");
             for id in [id, other] {
                 fixture::edit(&mut image, id, |p| {
-                    (p.isr, p.elr) = (nodes(&[]).into(), nodes(&[2]).into());
-                    (p.leader, p.last_known_elr) = (NodeId::NONE, nodes(&[1]).into());
+                    p.isr = nodes(&[]).into();
+                    p.elr = nodes(&[2]).into();
+                    p.leader = NodeId::NONE;
+                    p.last_known_elr = nodes(&[1]).into();
                 });
             }
             assert_eq!(alter(&mut image, change.clone()).0, ErrorCode::None);
@@ -480,7 +487,9 @@ mod tests {
         let mut image = fixture::image(&[1, 2]);
         let id = fixture::topic(&mut image, "t", &[&[1, 2]]);
         fixture::edit(&mut image, id, |p| {
-            (p.isr, p.elr, p.leader) = (nodes(&[]).into(), nodes(&[2]).into(), NodeId::NONE);
+            p.isr = nodes(&[]).into();
+            p.elr = nodes(&[2]).into();
+            p.leader = NodeId::NONE;
         });
         fixture::fence(&mut image, 2);
         let allow = ("unclean.leader.election.enable", ConfigChange::Set("true".into()));

@@ -11,7 +11,8 @@ use crate::metadata::{Image, MetadataRecord};
 /// state before the record.
 pub(super) fn of_record(image: &Image, record: &MetadataRecord) -> Option<CoveragePoint> {
     let MetadataRecord::PartitionChange { id, change } = record else { return None };
-    let (leader, old) = (change.leader?, image.partition(*id)?);
+    let leader = change.leader?;
+    let old = image.partition(*id)?;
     if leader == NodeId::NONE {
         return (old.leader != NodeId::NONE).then_some(CoveragePoint::Leaderless);
     }
@@ -58,7 +59,8 @@ mod tests {
         let mut image = fixture::image(&[1, 2, 3]);
         let id = fixture::topic(&mut image, "t", &[&[1, 2, 3]]);
         let elect = |image: &Image, leader: NodeId, recovery: LeaderRecovery| {
-            let (leader, recovery) = (Some(leader), Some(recovery));
+            let leader = Some(leader);
+            let recovery = Some(recovery);
             let change = PartitionChange { leader, recovery, ..PartitionChange::default() };
             of_record(image, &MetadataRecord::PartitionChange { id, change })
         };
@@ -66,7 +68,9 @@ mod tests {
         assert_eq!(elect(&image, NodeId(2), Recovered), None);
         assert_eq!(elect(&image, NodeId::NONE, Recovered), Some(CoveragePoint::Leaderless));
         fixture::edit(&mut image, id, |p| {
-            (p.leader, p.isr, p.elr) = (NodeId::NONE, nodes(&[]).into(), nodes(&[2]).into());
+            p.leader = NodeId::NONE;
+            p.isr = nodes(&[]).into();
+            p.elr = nodes(&[2]).into();
         });
         assert_eq!(elect(&image, NodeId::NONE, Recovered), None);
         assert_eq!(elect(&image, NodeId(2), Recovered), Some(CoveragePoint::ElrElected));
@@ -76,7 +80,8 @@ mod tests {
             "the leader joins the ISR with this record"
         );
         fixture::edit(&mut image, id, |p| {
-            (p.elr, p.last_known_elr) = (nodes(&[]).into(), nodes(&[1]).into());
+            p.elr = nodes(&[]).into();
+            p.last_known_elr = nodes(&[1]).into();
         });
         assert_eq!(elect(&image, NodeId(1), Recovering), Some(CoveragePoint::LastLeaderElected));
         assert_eq!(elect(&image, NodeId(3), Recovering), Some(CoveragePoint::UncleanElected));

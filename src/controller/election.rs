@@ -113,7 +113,8 @@ impl Proposal {
         if in_sync && self.isr.iter().any(stays) {
             let isr = self.isr.iter().copied().filter(stays).collect();
             let replicas = self.replicas.iter().copied().filter(stays).collect();
-            (self.isr, self.replicas) = (isr, replicas);
+            self.isr = isr;
+            self.replicas = replicas;
             self.adding.clear();
             self.removing.clear();
         }

@@ -32,7 +32,8 @@ pub fn image(brokers: &[i32]) -> Image {
 }
 
 pub fn broker(image: &mut Image, id: i32) {
-    let (node, epoch) = (NodeId(id), BrokerEpoch(id.into()));
+    let node = NodeId(id);
+    let epoch = BrokerEpoch(id.into());
     let word = id.unsigned_abs();
     let register = MetadataRecord::RegisterBroker {
         node,
@@ -73,7 +74,8 @@ pub fn topic(image: &mut Image, name: &str, partitions: &[&[i32]]) -> PartitionI
 
 pub fn set(image: &mut Image, topic: &str, name: &str, value: &str) {
     let resource = ConfigResource::Topic(topic.into());
-    let (name, value) = (name.into(), Some(value.into()));
+    let name = name.into();
+    let value = Some(value.into());
     image.apply(&MetadataRecord::Config { resource, name, value }, Offset(53));
 }
 

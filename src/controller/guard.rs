@@ -65,7 +65,8 @@ mod tests {
     fn only_nodes_and_internal_connections_are_served() {
         let nodes = [Principal::user("node")];
         let mut guard = Guard::new(Some(Authorizer::new(nodes.into(), false)));
-        let (image, conn) = (Image::default(), ConnId::inbound(1));
+        let image = Image::default();
+        let conn = ConnId::inbound(1);
         let request =
             Arc::new(Request::UnregisterBroker(UnregisterBrokerRequest { node: NodeId(1) }));
         let input = Input::Request { from: conn, correlation: CorrelationId(0), request };
@@ -75,8 +76,9 @@ mod tests {
         };
         assert_eq!(admits(&input), (true, 0));
         for (name, served) in [("node", (true, 0)), ("ann", (false, 1))] {
-            let (principal, listener) = (Principal::user(name), "CONTROLLER".into());
-            let peer = Arc::new(Peer { principal, listener, host: "::1".into() });
+            let principal = Principal::user(name);
+            let peer =
+                Arc::new(Peer { principal, listener: "CONTROLLER".into(), host: "::1".into() });
             assert_eq!(admits(&Input::Identified { from: conn, who: peer }), (true, 0));
             assert_eq!(admits(&input), served, "{name}");
         }

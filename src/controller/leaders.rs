@@ -121,7 +121,10 @@ mod tests {
         let mut image = fixture::image(&[1, 2]);
         let id = fixture::topic(&mut image, "t", &[&[1, 2]]);
         assert_eq!(run_election(&mut image, Election::Preferred), ErrorCode::ElectionNotNeeded);
-        fixture::edit(&mut image, id, |p| (p.leader, p.isr) = (NodeId(2), nodes(&[2]).into()));
+        fixture::edit(&mut image, id, |p| {
+            p.leader = NodeId(2);
+            p.isr = nodes(&[2]).into();
+        });
         assert_eq!(
             run_election(&mut image, Election::Preferred),
             ErrorCode::PreferredLeaderNotAvailable
@@ -137,7 +140,9 @@ mod tests {
         let id = fixture::topic(&mut image, "t", &[&[1, 2]]);
         assert_eq!(run_election(&mut image, Election::Unclean), ErrorCode::ElectionNotNeeded);
         fixture::edit(&mut image, id, |p| {
-            (p.leader, p.isr, p.elr) = (NodeId::NONE, nodes(&[]).into(), nodes(&[1]).into());
+            p.leader = NodeId::NONE;
+            p.isr = nodes(&[]).into();
+            p.elr = nodes(&[1]).into();
         });
         fixture::fence(&mut image, 1);
         assert_eq!(run_election(&mut image, Election::Unclean), ErrorCode::None);

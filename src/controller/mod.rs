@@ -223,7 +223,8 @@ impl Controller {
                 RaftEvent::LoadSnapshot { point, state } => self.load(point.offset, &state, out),
             }
         }
-        let (image, defects) = (self.timeline.committed(), self.setup.server.defects);
+        let image = self.timeline.committed();
+        let defects = self.setup.server.defects;
         let state = || image.encode(defects);
         self.raft.snapshot_if_due(now, self.timeline.applied(), state, out);
     }

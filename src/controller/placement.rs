@@ -144,7 +144,8 @@ mod tests {
         let mut image = image(&[1, 2, 3]);
         for (node, rack) in [(1, "a"), (2, "a"), (3, "b")] {
             let broker = image.brokers.get_mut(&NodeId(node)).expect("registered");
-            (broker.rack, broker.fenced) = (Some(rack.into()), node == 3);
+            broker.rack = Some(rack.into());
+            broker.fenced = node == 3;
         }
         let replicas = Load::of(&image).assign(2, &mut Rng::from_number(1)).expect("three brokers");
         assert_eq!(replicas[1], NodeId(3));

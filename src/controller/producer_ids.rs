@@ -31,7 +31,8 @@ mod tests {
 
     #[test]
     fn no_two_blocks_overlap_and_a_stale_broker_gets_none() {
-        let (config, mut image) = (fixture::config(), fixture::image(&[1]));
+        let config = fixture::config();
+        let mut image = fixture::image(&[1]);
         let epoch = image.brokers[&NodeId(1)].epoch;
         let mut draft = Draft::over(&mut image, Offset(100));
         let mut allocate = |epoch| {

@@ -31,7 +31,9 @@ pub(super) fn alter_quotas(
             for QuotaChange { name, value } in changes {
                 let old = draft.state().quotas.get(entity).and_then(|quotas| quotas.get(name));
                 if old != value.as_ref() {
-                    let (entity, name, value) = (entity.clone(), name.clone(), value.clone());
+                    let entity = entity.clone();
+                    let name = name.clone();
+                    let value = value.clone();
                     draft.push(MetadataRecord::Quota { entity, name, value });
                 }
             }
@@ -87,8 +89,10 @@ mod tests {
             };
             parts.iter().map(part).collect()
         };
-        let (user, all) = ([("user", "ann")], [("user", "*"), ("client-id", "*")]);
-        let (good, bad) = (ErrorCode::None, ErrorCode::InvalidRequest);
+        let all = [("user", "*"), ("client-id", "*")];
+        let user = [("user", "ann")];
+        let good = ErrorCode::None;
+        let bad = ErrorCode::InvalidRequest;
         type Row<'a> = (&'a [(&'a str, &'a str)], &'a str, Option<&'a str>, ErrorCode);
         let table: [Row<'_>; 12] = [
             (&user, "producer_byte_rate", Some("1024"), good),

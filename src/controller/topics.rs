@@ -102,7 +102,8 @@ fn create_topic(
         }
         for (name, value) in &topic.configs {
             let resource = ConfigResource::Topic(topic.name.clone());
-            let (name, value) = (name.clone(), value.clone());
+            let name = name.clone();
+            let value = value.clone();
             draft.push(MetadataRecord::Config { resource, name, value });
         }
     }

@@ -68,7 +68,9 @@ impl Log {
             && let Numbered::Duplicate(sent) =
                 self.producers.decide(&header, self.config().sequencing())?
         {
-            let (base, last, timestamp) = (sent.base, sent.last, sent.timestamp);
+            let base = sent.base;
+            let last = sent.last;
+            let timestamp = sent.timestamp;
             return Ok(Appended { base, last, duplicate: true, timestamp });
         }
         Ok(self.append(&header, stamped, Origin::Leader, out))
@@ -115,7 +117,8 @@ impl Log {
             now.wall,
         );
         if written {
-            let (base, last) = (self.end, self.end + -1);
+            let base = self.end;
+            let last = self.end + -1;
             let timestamp = Timestamp::NONE;
             return Ok((Appended { base, last, duplicate: true, timestamp }, batch));
         }
@@ -212,7 +215,8 @@ impl Log {
             }
             self.end = header.base_offset;
             self.rewind_flushes(self.end);
-            (self.flushed, self.flush_requested) = (self.end, self.end);
+            self.flushed = self.end;
+            self.flush_requested = self.end;
             self.start = self.start.max(header.base_offset);
             self.active = Segment::empty(self.end, 0);
         }
@@ -237,7 +241,8 @@ impl Log {
         if self.end - self.flush_requested >= self.config().topic.flush_messages {
             self.flush(out);
         }
-        let (base, last) = (meta.base, meta.last);
+        let base = meta.base;
+        let last = meta.last;
         Appended { base, last, duplicate: false, timestamp: meta.max_timestamp }
     }
 

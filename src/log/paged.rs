@@ -37,8 +37,15 @@ struct Pages<T> {
 
 impl<T> Default for Paged<T> {
     fn default() -> Self {
-        let (nodes, tail) = (Arc::default(), Vec::new());
-        Paged { first: 0, pages: Arc::new(Pages { nodes_start: 0, nodes, tail_start: 0, tail }) }
+        Paged {
+            first: 0,
+            pages: Arc::new(Pages {
+                nodes_start: 0,
+                nodes: Arc::default(),
+                tail_start: 0,
+                tail: Vec::new(),
+            }),
+        }
     }
 }
 
@@ -120,7 +127,8 @@ impl<T: Copy> Paged<T> {
     /// Returns the number of the first item for which `before` is false, or the end. The list must
     /// be partitioned by `before`.
     pub(super) fn partition_point(&self, before: impl Fn(&T) -> bool) -> usize {
-        let (mut low, mut high) = (self.first, self.end());
+        let mut low = self.first;
+        let mut high = self.end();
         // Most reads are near the end, so check the last items first and then the last page.
         if high - low > 2 && before(self.get(high - 2)) {
             low = high - 1;

@@ -30,7 +30,8 @@ impl Log {
         if batch.last >= upper || (batch.size > max_bytes && !at_least_one) {
             return None;
         }
-        let (base, position) = (batch.base, batch.position);
+        let base = batch.base;
+        let position = batch.position;
         let limit = position + u64::from(max_bytes);
         // Most fetches read all batches up to the end, or very few.
         let last = *self.index.last().expect("the index is not empty");

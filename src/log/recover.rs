@@ -99,7 +99,8 @@ impl Log {
         let first = log.index.iter().next().map(|batch| batch.base);
         let start = start.max(first.unwrap_or_default());
         if log.index.is_empty() {
-            (log.end, log.active) = (start, Segment::empty(start, 0));
+            log.end = start;
+            log.active = Segment::empty(start, 0);
         }
         log.start = start;
         let snapshot = files.file(FileKey::Producers(id)).and_then(|file| Producers::decode(file));
@@ -296,7 +297,8 @@ impl Log {
             return;
         }
         let mut starts: BTreeMap<LeaderEpoch, Offset> = BTreeMap::new();
-        let (mut last, mut epoch_drop) = (LeaderEpoch::NONE, None);
+        let mut last = LeaderEpoch::NONE;
+        let mut epoch_drop = None;
         for batch in self.index.iter() {
             // A log keeps its last batch when all records are deleted. After an unclean election,
             // the following batches may have a lower epoch.

@@ -179,7 +179,9 @@ fn a_leader_assigns_offsets_and_its_epoch() {
 
 #[test]
 fn replication_and_recovery_restore_the_state_of_the_leader() {
-    let (mut leader, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
+    let mut leader = new(config(&[]));
+    let mut disk = Disk::default();
+    let mut out = Effects::new();
     for sequence in 0..3 {
         let batch = sent(0, sequence, 1);
         leader.append_as_leader(now(0), LeaderEpoch(sequence), &batch, &mut out).unwrap();
@@ -247,7 +249,8 @@ fn a_flush_does_not_cover_a_batch_that_was_truncated_and_appended_again() {
     let cuts: [fn(&mut Log, &mut Effects); 2] =
         [|log, out| _ = log.truncate(Offset(1), out), |log, out| log.reset(Offset(1), out)];
     for cut in cuts {
-        let (mut log, mut out) = (new(config(&[])), Effects::new());
+        let mut log = new(config(&[]));
+        let mut out = Effects::new();
         log.append_as_follower(now(0), &batches, &mut out).unwrap();
         log.flush(&mut out);
         cut(&mut log, &mut out);

@@ -132,8 +132,10 @@ impl Log {
         self.rewind_flushes(Offset::ZERO);
         let empty = Log::empty(self.id, name, self.config().clone());
         *self = Log { lost: self.lost, flushes: core::mem::take(&mut self.flushes), ..empty };
-        (self.start, self.end) = (to, to);
-        (self.flushed, self.flush_requested) = (to, to);
+        self.start = to;
+        self.end = to;
+        self.flushed = to;
+        self.flush_requested = to;
         self.active = Segment::empty(to, 0);
         if !producers.is_empty() {
             self.producers = producers;

@@ -113,8 +113,12 @@ impl FetchResponse {
     /// Returns a response without a top-level error or a throttle time.
     #[must_use]
     pub const fn of(partitions: Vec<FetchedPartition>) -> Self {
-        let (throttle_time, session_id) = (Duration::ZERO, 0);
-        FetchResponse { error: ErrorCode::None, partitions, throttle_time, session_id }
+        FetchResponse {
+            error: ErrorCode::None,
+            partitions,
+            throttle_time: Duration::ZERO,
+            session_id: 0,
+        }
     }
 
     /// Returns a response that has only a top-level error.

@@ -189,8 +189,12 @@ impl Image {
         } else if let MetadataRecord::ScramCredential { user, mechanism, credential } = record {
             let key = (user.clone(), *mechanism);
             match credential {
-                Some(credential) => drop(self.credentials.insert(key, credential.clone())),
-                None => drop(self.credentials.remove(&key)),
+                Some(credential) => {
+                    self.credentials.insert(key, credential.clone());
+                }
+                None => {
+                    self.credentials.remove(&key);
+                }
             }
         }
         Changed::Nothing

@@ -229,7 +229,8 @@ impl<'a> Reader<'a> {
     }
 
     pub fn listeners(&mut self) -> Result<(Endpoint, Listeners), Corrupt> {
-        let (host, rest) = (self.text()?, self.unsigned()?);
+        let host = self.text()?;
+        let rest = self.unsigned()?;
         let port = u16::try_from(rest & u64::from(u16::MAX)).expect("sixteen bits are left");
         let count = usize::try_from(rest >> u16::BITS).map_err(|_| Corrupt)?;
         if count > self.rest.len() {

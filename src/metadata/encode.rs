@@ -128,9 +128,12 @@ impl MetadataRecord {
         let mut r = Reader::new(bytes);
         let record = match r.byte()? {
             REGISTER_BROKER => {
-                let (node, epoch) = (r.node()?, r.broker_epoch()?);
-                let (incarnation, directory) = (r.uuid()?, r.uuid()?);
-                let ((endpoint, listeners), rack) = (r.listeners()?, r.option(Reader::text)?);
+                let node = r.node()?;
+                let epoch = r.broker_epoch()?;
+                let incarnation = r.uuid()?;
+                let directory = r.uuid()?;
+                let (endpoint, listeners) = r.listeners()?;
+                let rack = r.option(Reader::text)?;
                 MetadataRecord::RegisterBroker {
                     node,
                     epoch,

@@ -132,8 +132,12 @@ impl Image {
         // Add seedlog's extensions if they are set.
         for name in TopicConfig::NAMES.iter().filter(|name| known::of_topic(name).is_none()) {
             let Some(value) = get(name) else { continue };
-            let (source, detail) = (ConfigSource::Topic, ConfigDetail::default());
-            entries.push(ConfigEntry { name: (*name).into(), value, source, detail });
+            entries.push(ConfigEntry {
+                name: (*name).into(),
+                value,
+                source: ConfigSource::Topic,
+                detail: ConfigDetail::default(),
+            });
         }
         entries
     }

@@ -147,7 +147,8 @@ impl Reader<'_> {
     fn broker(&mut self) -> Result<(NodeId, BrokerImage), Corrupt> {
         let node = self.node()?;
         let epoch = BrokerEpoch(self.long()?);
-        let (incarnation, directory) = (self.uuid()?, self.uuid()?);
+        let incarnation = self.uuid()?;
+        let directory = self.uuid()?;
         let (endpoint, listeners) = self.listeners()?;
         let broker = BrokerImage {
             epoch,
@@ -163,7 +164,8 @@ impl Reader<'_> {
     }
 
     fn topic(&mut self) -> Result<(TopicId, TopicImage), Corrupt> {
-        let (id, name) = (self.uuid()?, self.text()?);
+        let id = self.uuid()?;
+        let name = self.text()?;
         let count = self.length()?;
         let partitions =
             (0..count).map(|_| self.partition().map(Arc::new)).collect::<Result<_, _>>()?;

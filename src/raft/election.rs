@@ -109,7 +109,8 @@ impl Ballot {
 
     /// Returns whether the current epoch and vote are persisted.
     pub(super) fn settled(&self) -> bool {
-        let (now, disk) = (self.current, self.saved);
+        let now = self.current;
+        let disk = self.saved;
         now.epoch == disk.epoch && now.voted == disk.voted
     }
 
@@ -150,7 +151,8 @@ mod tests {
 
     #[test]
     fn a_change_during_a_write_is_written_after_it() {
-        let (mut ballot, mut out) = (Ballot::default(), Effects::new());
+        let mut ballot = Ballot::default();
+        let mut out = Effects::new();
         let [one, two] =
             [1, 2].map(|epoch| Election { epoch: QuorumEpoch(epoch), ..Election::default() });
         let save = |election: Election| Effect::Save {

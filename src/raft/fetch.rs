@@ -88,7 +88,8 @@ impl Raft {
         &self,
         request: &QuorumFetchRequest,
     ) -> Result<(), alloc::boxed::Box<QuorumFetchResponse>> {
-        let (start, offset) = (self.log.start(), request.fetch_offset);
+        let start = self.log.start();
+        let offset = request.fetch_offset;
         let last = LeaderEpoch(request.last_fetched_epoch.0);
         let gone = offset < start.offset
             || last < start.epoch

@@ -103,7 +103,8 @@ impl Raft {
         };
         let at = at.expect("only voters are followed");
         let number = self.fetcher.counter + 1;
-        let (replica, epoch) = (self.key, self.epoch());
+        let replica = self.key;
+        let epoch = self.epoch();
         let last = self.log.last();
         let high_watermark = self.high_watermark;
         let max_bytes = self.server.quorum.fetch_max_bytes;

@@ -311,7 +311,8 @@ impl Raft {
 
     /// Sends BeginQuorumEpoch to the voters that are not fetching.
     pub(super) fn begin_epoch(&mut self, now: Now, out: &mut Effects) {
-        let (epoch, node) = (self.epoch(), self.key.node);
+        let epoch = self.epoch();
+        let node = self.key.node;
         for at in 0..self.server.voters.len() {
             let Role::Leader(leader) = &self.role else { return };
             match leader.voters[at].announce {
@@ -357,7 +358,8 @@ impl Raft {
                 error = ErrorCode::InvalidVoterKey;
             }
         }
-        let (epoch, leader) = (self.epoch(), self.leader());
+        let epoch = self.epoch();
+        let leader = self.leader();
         let response = BeginQuorumEpochResponse { error, epoch, leader };
         Self::respond(to, correlation, Response::BeginQuorumEpoch(response), out);
     }

@@ -328,7 +328,8 @@ impl Raft {
     pub fn check(&self) {
         self.log.check();
         self.ballot.check();
-        let (start, end) = (self.log.start().offset, self.log.end());
+        let start = self.log.start().offset;
+        let end = self.log.end();
         assert!(start <= self.high_watermark, "the log starts above the high watermark");
         assert!(self.high_watermark <= end, "the high watermark is above the log end");
         assert!(self.applied <= self.high_watermark, "uncommitted records were applied");

@@ -43,7 +43,8 @@ impl Raft {
 
     /// Sends EndQuorumEpoch to the voters.
     pub(super) fn end_epoch(&mut self, now: Now, out: &mut Effects) {
-        let (epoch, leader) = (self.epoch(), self.key.node);
+        let epoch = self.epoch();
+        let leader = self.key.node;
         for at in 0..self.server.voters.len() {
             let Role::Resigned(resigned) = &self.role else { return };
             if !resigned.unnotified[at] {
@@ -78,7 +79,8 @@ impl Raft {
             let successor_rank = request.preferred.iter().position(|key| *key == self.key);
             self.leader_ended(now, successor_rank);
         }
-        let (epoch, leader) = (self.epoch(), self.leader());
+        let epoch = self.epoch();
+        let leader = self.leader();
         let response = EndQuorumEpochResponse { error, epoch, leader };
         Self::respond(to, correlation, Response::EndQuorumEpoch(response), out);
     }

@@ -46,7 +46,8 @@ impl Raft {
         }
         self.fetcher.in_flight = None;
         let old = core::mem::replace(&mut self.role, role);
-        let (epoch, leader) = (self.epoch(), self.known_leader);
+        let epoch = self.epoch();
+        let leader = self.known_leader;
         out.note(Event::RoleChanged {
             epoch,
             role: self.role.kind(),

@@ -218,7 +218,8 @@ impl Raft {
         if error.is_ok() {
             self.note_contact(now, request.replica);
         }
-        let (mut size, mut bytes) = (0, Bytes::new());
+        let mut size = 0;
+        let mut bytes = Bytes::new();
         match &self.snapshot {
             Some(snapshot) if error.is_ok() && snapshot.point == request.snapshot => {
                 let file = &snapshot.file;

@@ -37,7 +37,8 @@ fn voter(voters: usize, defects: Defects) -> Raft {
 }
 
 fn restarted(voters: usize, defects: Defects, disk: &Survived) -> Raft {
-    let (config, mut out) = (server(0, voters, defects), Effects::new());
+    let config = server(0, voters, defects);
+    let mut out = Effects::new();
     Raft::start(&config, key(0, 0), Rng::from_number(1), now(), disk, LOG, &mut out)
 }
 
@@ -53,7 +54,8 @@ fn settle(raft: &mut Raft) {
 }
 
 fn leading(voters: usize, defects: Defects) -> Raft {
-    let (mut raft, mut out) = (voter(voters, defects), Effects::new());
+    let mut raft = voter(voters, defects);
+    let mut out = Effects::new();
     raft.become_prospective(now(), &mut out);
     if voters > 1 {
         raft.become_candidate(now(), &mut out);

@@ -124,7 +124,8 @@ impl Raft {
         out: &mut Effects,
     ) {
         let (error, granted) = self.decide(now, request, out);
-        let (epoch, leader) = (self.epoch(), self.leader());
+        let epoch = self.epoch();
+        let leader = self.leader();
         let response = Response::Vote(VoteResponse { error, epoch, leader, granted });
         if self.vote_counts() {
             Self::respond(to, correlation, response, out);
@@ -173,7 +174,9 @@ impl Raft {
         if !self.vote_counts() {
             return;
         }
-        let (epoch, candidate, last) = (self.epoch(), self.key, self.log.last());
+        let epoch = self.epoch();
+        let candidate = self.key;
+        let last = self.log.last();
         for at in 0..self.server.voters.len() {
             if self.tally().is_none_or(|tally| tally.0[at] != VoteState::Unsent) {
                 continue;
@@ -222,7 +225,8 @@ impl Raft {
     pub(super) fn count_votes(&mut self, now: Now, out: &mut Effects) {
         let counts = self.vote_counts();
         let Some(tally) = self.tally() else { return };
-        let (won, lost) = (tally.won() && counts, tally.lost());
+        let won = tally.won() && counts;
+        let lost = tally.lost();
         match &mut self.role {
             Role::Prospective(_) if won => self.become_candidate(now, out),
             Role::Prospective(_) if lost => self.abandon_pre_vote(now, out),

@@ -36,8 +36,11 @@ pub fn survey(
     records: &[u8],
     requirements: &RecordRequirements,
 ) -> Result<RecordSummary, ErrorCode> {
-    let (mut max_timestamp, mut next, mut is_numbered) = (Timestamp::NONE, Offset::ZERO, true);
-    let (mut out_of_range, mut unkeyed) = (false, false);
+    let mut max_timestamp = Timestamp::NONE;
+    let mut next = Offset::ZERO;
+    let mut is_numbered = true;
+    let mut out_of_range = false;
+    let mut unkeyed = false;
     for record in Records::of_client(header, records) {
         let record = record?;
         max_timestamp = max_timestamp.max(record.timestamp);
@@ -64,7 +67,8 @@ pub fn survey(
 /// If a record is malformed. Call [`survey`] first.
 #[must_use]
 pub fn number(header: &BatchHeader, records: &[u8]) -> Vec<u8> {
-    let (mut out, mut offset) = (Vec::with_capacity(records.len()), header.base_offset);
+    let mut out = Vec::with_capacity(records.len());
+    let mut offset = header.base_offset;
     for record in Records::of_client(header, records) {
         let record = record.expect("the records were validated");
         write_record(&mut out, header, &RecordView { offset, ..record });

@@ -91,7 +91,8 @@ fn both(content: &Content, producer: Option<(i64, i16, i32)>, txn: bool) -> (Byt
         // producer.
         record.sequence = index - 1;
         if let Some((id, epoch, sequence)) = producer {
-            (record.producer_id, record.producer_epoch) = (id, epoch);
+            record.producer_id = id;
+            record.producer_epoch = epoch;
             record.sequence = sequence + index;
         }
         theirs.push(record);
@@ -185,7 +186,9 @@ fn control_batches_are_kafkas_byte_for_byte() {
         let body = m::EndTxnMarker::default().with_coordinator_epoch(8);
         body.encode(&mut value, 0).unwrap();
         let mut theirs = control(kind, value.into());
-        (theirs.transactional, theirs.producer_id, theirs.producer_epoch) = (true, 6, 2);
+        theirs.transactional = true;
+        theirs.producer_id = 6;
+        theirs.producer_epoch = 2;
         let ours = marker(ProducerId(6), ProducerEpoch(2), commit, 8, Timestamp(77));
         assert_eq!(ours, encode(&[theirs], kafka::Compression::None));
         let read = Control::read(&ours);
@@ -210,7 +213,8 @@ fn control_batches_are_kafkas_byte_for_byte() {
     let change = LeaderChange { leader: NodeId(3), voters: vec![key], granting: vec![key] };
     let ours = leader_change(&change, Offset(40), LeaderEpoch(7), Timestamp(77));
     let mut theirs = control(2, value.into());
-    (theirs.offset, theirs.partition_leader_epoch) = (40, 7);
+    theirs.offset = 40;
+    theirs.partition_leader_epoch = 7;
     assert_eq!(ours, encode(&[theirs], kafka::Compression::None));
     assert_eq!(Control::read(&ours), Some(Control::LeaderChange { leader: NodeId(3) }));
 }

@@ -317,7 +317,8 @@ impl Replica {
         if remote.log_start != fetch.log_start_offset || remote.end > fetch.fetch_offset {
             self.changes.start_offset = true;
         }
-        let (now, log_start) = (ctx.now.mono, fetch.log_start_offset);
+        let now = ctx.now.mono;
+        let log_start = fetch.log_start_offset;
         remote.fetched(now, fetch.fetch_offset, log_start, end, broker_epoch);
         self.maybe_expand(ctx, node, out);
         self.advance_high_watermark(ctx, out);

@@ -70,7 +70,8 @@ impl Replica {
     /// may be missing or stale, so it is only a lower bound of what is committed (KIP-101).
     #[must_use]
     pub fn recover(id: PartitionId, log: Log, high_watermark: Option<Offset>) -> Self {
-        let (start, end) = (log.start_offset(), log.end_offset());
+        let start = log.start_offset();
+        let end = log.end_offset();
         Replica {
             id,
             high_watermark: high_watermark.unwrap_or(start).clamp(start, end),
@@ -231,7 +232,8 @@ impl Replica {
     /// If an invariant is violated.
     pub fn check(&self) {
         self.log.check();
-        let (start, end) = (self.log.start_offset(), self.log.end_offset());
+        let start = self.log.start_offset();
+        let end = self.log.end_offset();
         assert!(start <= self.high_watermark, "the high watermark is below the log start offset");
         assert!(self.high_watermark <= end, "the high watermark is above the LEO");
         assert!(

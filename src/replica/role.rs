@@ -74,7 +74,8 @@ impl Replica {
             let leader = Leader::new(ctx, start, isr, &self.replicas);
             self.role = Role::Leader(leader);
             self.changes.role = true;
-            let (partition, leader_epoch) = (self.id, self.leader_epoch);
+            let partition = self.id;
+            let leader_epoch = self.leader_epoch;
             out.note(Event::LeaderStarted { partition, leader_epoch, start });
             // Redpanda #5090: records are not committed just because a new leader has them. The
             // defect ignores this.

@@ -205,7 +205,8 @@ impl Replica {
             // Most partitions of a fetch have nothing new.
             Ok(Position::Within) if fetch.fetch_offset >= self.end_for(reader) => {}
             Ok(Position::Within) => {
-                let (from, bytes) = (fetch.fetch_offset, fetch.max_bytes.min(budget.bytes));
+                let from = fetch.fetch_offset;
+                let bytes = fetch.max_bytes.min(budget.bytes);
                 let range = self.log.read(from, self.end_for(reader), bytes, budget.at_least_one);
                 if let Some(range) = range {
                     if let Reader::Consumer(Isolation::ReadCommitted)
@@ -304,7 +305,8 @@ impl Replica {
         if !looked_up {
             self.fence(current)?;
         }
-        let (start, end) = (self.log.start_offset(), self.log.end_offset());
+        let start = self.log.start_offset();
+        let end = self.log.end_offset();
         // A follower serves records below its own high watermark. A fetch between that and its log
         // end offset waits, as it does on the leader.
         if let (Reader::RackAwareConsumer(_), Role::Follower(_)) = (reader, &self.role) {

@@ -36,7 +36,10 @@ impl Invariant for SoldOnce {
 
     /// Checks each record that becomes visible to `read_committed` consumers.
     fn visible(&mut self, visible: &Visible<'_>) -> Result<(), String> {
-        let (Some(seat), Some(buyer)) = (&visible.record.key, &visible.record.value) else {
+        let Some(seat) = &visible.record.key else {
+            return Ok(());
+        };
+        let Some(buyer) = &visible.record.value else {
             return Ok(());
         };
         if **visible.topic != *"sales" {

@@ -61,7 +61,8 @@ fn paths(text: &str) -> Vec<&str> {
 fn relative_links_and_anchors_resolve() {
     let mut broken = Vec::new();
     for page in pages().into_iter().chain(REPORTS.map(str::to_owned)) {
-        let (text, file) = (read(&page), root().join(&page));
+        let text = read(&page);
+        let file = root().join(&page);
         let dead = links(&text).into_iter().filter(|link| !resolves(&file, link));
         broken.extend(dead.map(|link| format!("{page}: {link}")));
     }

@@ -16,7 +16,8 @@ pub struct Clerk {
 
 impl Processor for Clerk {
     fn process(&mut self, request: &ConsumedRecord, context: &mut Context<'_>) {
-        let (Some(seat), Some(buyer)) = (&request.key, &request.value) else { return };
+        let Some(seat) = &request.key else { return };
+        let Some(buyer) = &request.value else { return };
         if self.sold.insert(seat.clone()) {
             context.emit(sale(&self.sales, seat, buyer));
         }

@@ -49,7 +49,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         while let Some(record) = next {
             let record = record?;
             copy(&producer, &record)?;
-            let (topic, partition) = (record.topic(), record.partition());
+            let topic = record.topic();
+            let partition = record.partition();
             let offset = Offset::Offset(record.offset() + 1);
             if done.set_partition_offset(topic, partition, offset).is_err() {
                 done.add_partition_offset(topic, partition, offset)?;

@@ -139,7 +139,8 @@ impl Found {
         self.notes.dedup();
         let mut seen = BTreeSet::new();
         self.assumptions.retain(|it| seen.insert(it.clone()));
-        let (mut entries, mut settings) = (Vec::new(), self.empty_locations);
+        let mut entries = Vec::new();
+        let mut settings = self.empty_locations;
         for (key, (value, location)) in self.settings {
             let (scope, name) = key.clone();
             entries.push(Entry { scope, name, value, origin: location.origin.clone() });

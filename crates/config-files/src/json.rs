@@ -14,7 +14,8 @@ pub fn recognizes(text: &str) -> bool {
 /// Removes comments, tabs and escaped surrogates. The line numbers stay the same.
 pub fn to_yaml(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
-    let (mut rest, mut is_quoted) = (text, false);
+    let mut rest = text;
+    let mut is_quoted = false;
     while let Some(c) = rest.chars().next() {
         let mut length = c.len_utf8();
         let starts_with = |starts: &[&str]| starts.iter().any(|it| rest.starts_with(it));

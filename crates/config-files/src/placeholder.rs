@@ -62,8 +62,16 @@ impl<'a> Resolver<'a> {
         // Token issuers and database users are often named after the application.
         secrets.remove("springapplicationname");
         let budget = 4 * MAX_BYTES;
-        let (used, open) = (BTreeSet::new(), Vec::new());
-        Self { options, is_spring, values, secrets, used, open, budget, is_ambiguous: false }
+        Self {
+            options,
+            is_spring,
+            values,
+            secrets,
+            used: BTreeSet::new(),
+            open: Vec::new(),
+            budget,
+            is_ambiguous: false,
+        }
     }
 
     /// Returns whether a value that was resolved refers to this key or variable.

@@ -147,7 +147,8 @@ fn of_source(source: &Source) -> Option<Content> {
     };
     let any = |test: &dyn Fn(&str) -> bool| source.keys().any(test);
     let has_clients = |format| {
-        let (sources, options) = (std::slice::from_ref(source), Options::default());
+        let sources = std::slice::from_ref(source);
+        let options = Options::default();
         let read =
             assemble::application(format, sources, &Default::default(), &options, &|_| Ok(None));
         let Ok(all) = read else { return true };

@@ -109,7 +109,8 @@ pub fn parse(text: &str, found: &mut Found) -> Result<Vec<Node>, Error> {
     let is_json = json::recognizes(text);
     let text = if is_json { json::to_yaml(text) } else { quote_templates(text, found) };
     let source: Vec<&str> = text.lines().collect();
-    let (mut documents, mut open) = (Vec::new(), Vec::<Open>::new());
+    let mut documents = Vec::new();
+    let mut open = Vec::<Open>::new();
     let mut anchors: BTreeMap<usize, Node> = BTreeMap::new();
     let mut size = 0;
     for event in Parser::new_from_str(&text) {
@@ -132,7 +133,8 @@ pub fn parse(text: &str, found: &mut Found) -> Result<Vec<Node>, Error> {
             }
             Event::MappingEnd | Event::SequenceEnd => {
                 let Some(closed) = open.pop() else { continue };
-                (node, anchor) = (closed.node, closed.anchor);
+                node = closed.node;
+                anchor = closed.anchor;
                 node.merge();
             }
             Event::Scalar(text, style, id, _) => {
@@ -153,7 +155,8 @@ pub fn parse(text: &str, found: &mut Found) -> Result<Vec<Node>, Error> {
                         source.get(span.start.line() - 1).unwrap_or(&""),
                     );
                 }
-                (size, anchor) = (size + node.size, id);
+                size = size + node.size;
+                anchor = id;
             }
             Event::Alias(id) => {
                 node = anchors.get(&id).cloned().unwrap_or(node);

@@ -121,8 +121,10 @@ fn kill_rates(rows: &[&Row], labels: &Labels) -> String {
     ];
     for (method, kill) in methods {
         for (which, rows) in [("that can break a guarantee", &harmful[..]), ("all", rows)] {
-            let (killed, all) = (count(rows, |row| kill(row).is_some()), rows.len());
-            let ((low, high), share) = (interval(killed, all), percent(killed, all));
+            let killed = count(rows, |row| kill(row).is_some());
+            let all = rows.len();
+            let (low, high) = interval(killed, all);
+            let share = percent(killed, all);
             let _ = writeln!(
                 text,
                 "| {method} | {which} | {killed} of {all} | {share}% | {low}% to {high}% |"
@@ -148,7 +150,8 @@ fn by_module(rows: &[&Row], sizes: &[usize], labels: &Labels) -> String {
         let broke: usize = rules.values().sum();
         let rules: Vec<_> = rules.iter().map(|(rule, count)| format!("{rule} {count}")).collect();
         let harmful = count(&rows, |row| can_break(row, labels));
-        let (killed, rules) = (count(&rows, |row| row.killed().is_some()), rules.join(", "));
+        let killed = count(&rows, |row| row.killed().is_some());
+        let rules = rules.join(", ");
         let _ = writeln!(
             text,
             "| {module} | {size} | {} | {harmful} | {broke} | {killed} | {rules} |",
@@ -197,7 +200,8 @@ fn interval(part: usize, all: usize) -> (u128, u128) {
     let [part, all] =
         [part, all.max(1)].map(|it| u128::try_from(it).expect("a count fits in u128"));
     let spread = (Z2 * (4 * ONE * part * (all - part) / all + Z2)).isqrt();
-    let (middle, whole) = (2 * ONE * part + Z2, 2 * (ONE * all + Z2));
+    let middle = 2 * ONE * part + Z2;
+    let whole = 2 * (ONE * all + Z2);
     (100 * (middle - spread) / whole, (100 * (middle + spread)).div_ceil(whole))
 }
 

@@ -109,7 +109,8 @@ impl<'a> Round<'a> {
             );
             return;
         }
-        let (mut separate, mut batched) = (Vec::new(), Vec::new());
+        let mut separate = Vec::new();
+        let mut batched = Vec::new();
         for Row { mutant, outcome, aborted, .. } in locked(self.rows).iter() {
             match outcome {
                 _ if self.baseline.reached.binary_search(&mutant.number).is_err() => {}

@@ -74,7 +74,8 @@ impl TestCase {
         limit: Duration,
         mut should_continue: impl FnMut(&Run) -> bool,
     ) -> CaseResult {
-        let (mut has_ended, started) = (true, std::time::Instant::now());
+        let mut has_ended = true;
+        let started = std::time::Instant::now();
         let (report, reached) = switch::with(mutants, || {
             let mut run = Run::new(&self.scenario.in_sweep(self.seed), self.seed, true);
             run.world.set_self_checks(self.scenario.conduct.then_some(1));

@@ -41,15 +41,17 @@ impl Catalog {
     ) -> Option<String> {
         let (before, after) = source.split_once(old).filter(|(_, after)| !after.contains(old))?;
         let number = (0..=u16::MAX).find(|number| self.numbers.insert(*number))?;
-        let (line, code) = (before.matches('\n').count() + 1, new.trim().replace('\n', " "));
+        let line = before.matches('\n').count() + 1;
+        let code = new.trim().replace('\n', " ");
         let source = format!("{before}{SWITCH}::either!({number}, {old}, {code}){after}");
-        let (name, file, function) = (name.to_owned(), file.to_owned(), String::new());
+        let name = name.to_owned();
+        let file = file.to_owned();
         self.mutants.push(Mutant {
             name,
             number,
             file,
             line,
-            function,
+            function: String::new(),
             kind: Kind::Harmless,
             code,
         });
@@ -87,7 +89,9 @@ impl Sites<'_> {
     /// Adds a mutant to the catalog and returns its switch number. Returns `None` outside a mutated
     /// function, or if the mutant does not compile.
     fn add(&mut self, kind: Kind, at: &impl Spanned) -> Option<u16> {
-        let (file, function, code) = (self.file.to_owned(), self.function.clone()?, self.text(at));
+        let file = self.file.to_owned();
+        let function = self.function.clone()?;
+        let code = self.text(at);
         let Catalog { mutants, rejected, names, numbers } = &mut *self.catalog;
         let named = |nth| {
             format!("{:08x}", hash(&format!("{file} {function} {kind:?} {code} {nth}")) >> 32)

@@ -29,7 +29,8 @@ impl Edits {
 
     pub fn apply(mut self, source: &str) -> String {
         self.0.sort_by_key(|edit| (edit.range.start, edit.rank));
-        let (mut text, mut done) = (String::new(), 0);
+        let mut text = String::new();
+        let mut done = 0;
         for edit in self.0 {
             text += &source[done..edit.range.start];
             text += &edit.text;

@@ -129,7 +129,9 @@ impl Scope {
         let mut users = lock(&self.users);
         if !users.contains(user) {
             match self.allow_login(user) {
-                Ok(()) => drop(users.insert(user.into())),
+                Ok(()) => {
+                    users.insert(user.into());
+                }
                 // The server then refuses the login with its own message.
                 Err(error) => tracing::warn!(%error, "cannot create a role"),
             }

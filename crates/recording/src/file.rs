@@ -122,7 +122,8 @@ impl Writer {
     pub fn step(&mut self, now: Now, input: &Option<Input>, effects: Option<&[Effect]>) {
         let to = &mut self.block;
         to.bytes.push(STEP);
-        let (mono, wall) = (now.mono.as_nanos(), now.wall.0);
+        let mono = now.mono.as_nanos();
+        let wall = now.wall.0;
         // Times are stored as deltas, which are small.
         mono.wrapping_sub(self.last.mono.as_nanos()).write(to);
         wall.wrapping_sub(self.last.wall.0).write(to);
@@ -217,7 +218,8 @@ impl<R: Read> Reader<R> {
             self.is_torn = !block.is_empty();
             return Ok(None);
         };
-        let (length, checksum) = (u32::from_be_bytes([a, b, c, d]), u32::from_be_bytes(*checksum));
+        let length = u32::from_be_bytes([a, b, c, d]);
+        let checksum = u32::from_be_bytes(*checksum);
         block.clear();
         read_up_to(&mut block, length)?;
         let is_whole = length > 0 && u32::try_from(block.len()) == Ok(length);

@@ -174,7 +174,8 @@ fn replay_all(file: &Path) -> Result<Replayed> {
         while let Some(step) = replay.read()? {
             all.steps += 1;
             if replay.take(&step).is_some() {
-                let (at, name) = (all.steps, file.display());
+                let at = all.steps;
+                let name = file.display();
                 let message = format!(
                     "step {at} differs from the recording; run `sim replay {name}` for details"
                 );

@@ -113,7 +113,8 @@ fn now(second: u64) -> Now {
 
 /// Returns a file with a start and some steps, one per block, and the end of each block.
 fn recorded(steps: u64) -> (Vec<u8>, Vec<usize>) {
-    let (mut file, mut ends) = (HEAD.to_vec(), vec![HEAD.len()]);
+    let mut file = HEAD.to_vec();
+    let mut ends = vec![HEAD.len()];
     let mut writer = Writer::default();
     let mut end = |writer: &mut Writer| {
         let written = writer.end(|block| {

@@ -96,7 +96,8 @@ impl ClientFirst {
         let (binding, rest) = text.split_once(',')?;
         let (owner, bare) = rest.split_once(',')?;
         let mut parts = bare.split(',');
-        let (name, nonce) = (part(&mut parts, "n")?, part(&mut parts, "r")?);
+        let name = part(&mut parts, "n")?;
+        let nonce = part(&mut parts, "r")?;
         // The authorization ID must be empty or equal to the user name.
         let is_same_user = owner.is_empty() || owner.strip_prefix("a=") == Some(name);
         let is_plain = matches!(binding, "n" | "y") && is_same_user && !nonce.is_empty();
@@ -207,7 +208,8 @@ pub struct ClientExchange<'a> {
 impl<'a> ClientExchange<'a> {
     /// Creates the state, and returns it with the client-first message.
     pub fn new(algorithm: Algorithm, user: &str, password: &'a str) -> (Self, String) {
-        let (user, nonce) = (user.replace('=', "=3D").replace(',', "=2C"), nonce());
+        let user = user.replace('=', "=3D").replace(',', "=2C");
+        let nonce = nonce();
         let bare = format!("n={user},r={nonce}");
         let first = format!("n,,{bare}");
         (ClientExchange { algorithm, password, bare, nonce }, first)
@@ -217,7 +219,8 @@ impl<'a> ClientExchange<'a> {
     pub fn prove(&self, server_first: &[u8]) -> Option<(String, String)> {
         let server_first = std::str::from_utf8(server_first).ok()?;
         let mut parts = server_first.split(',');
-        let (nonce, salt) = (part(&mut parts, "r")?, part(&mut parts, "s")?);
+        let nonce = part(&mut parts, "r")?;
+        let salt = part(&mut parts, "s")?;
         let iterations: NonZeroU32 = part(&mut parts, "i")?.parse().ok()?;
         if !nonce.starts_with(&self.nonce) || iterations.get() > MAX_ITERATIONS {
             return None;

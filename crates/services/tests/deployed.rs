@@ -13,7 +13,8 @@ struct Clerk;
 
 impl Processor for Clerk {
     fn process(&mut self, request: &ConsumedRecord, context: &mut Context<'_>) {
-        let (seat, buyer) = (request.key.clone(), request.value.clone());
+        let seat = request.key.clone();
+        let buyer = request.value.clone();
         let key = seat.clone().expect("a request has a seat");
         if context.get(&key).is_none() {
             context.set(key, buyer.clone());
@@ -36,7 +37,8 @@ fn record(topic: &str) -> SendRecord {
 const SEATS: usize = 200;
 
 fn request(seat: usize, buyer: &str) -> SendRecord {
-    let (key, value) = (Some(format!("seat {seat}").into()), Some(buyer.to_owned().into()));
+    let key = Some(format!("seat {seat}").into());
+    let value = Some(buyer.to_owned().into());
     SendRecord { key, value, ..record("requests") }
 }
 

@@ -64,11 +64,13 @@ async fn an_invalid_request_gets_a_status_and_a_reason() {
     let sales = json!({ "name": "sales", "partitions": 2 });
     assert_eq!(gateway.post("/api/v1/topics", &sales).await, (201, json!({ "name": "sales" })));
     let of_size = |size: usize| {
-        let (head, tail) = (r#"{"topic": "sales", "value": ""#, r#""}"#);
+        let head = r#"{"topic": "sales", "value": ""#;
+        let tail = r#""}"#;
         format!("{head}{}{tail}", "x".repeat(size - head.len() - tail.len()))
     };
     // The largest allowed body exceeds the broker's limit once the batch overhead is added.
-    let (largest, larger) = (of_size(1 << 20), of_size((1 << 20) + 1));
+    let largest = of_size(1 << 20);
+    let larger = of_size((1 << 20) + 1);
     for (method, path, body, status, expected) in [
         ("GET", "/nowhere", "", 404, "Not Found"),
         ("GET", "/api/v1/messages", "", 405, "Method Not Allowed"),

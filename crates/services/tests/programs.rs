@@ -71,7 +71,8 @@ fn the_config_option_replaces_its_variable_and_other_variables_override_the_file
 
 /// Waits until a response contains `text`.
 async fn expect(address: &str, path: &str, text: &str) {
-    let (started, mut response) = (Instant::now(), String::new());
+    let started = Instant::now();
+    let mut response = String::new();
     while !response.contains(text) {
         assert!(started.elapsed() < Duration::from_secs(40), "{path} lacks {text:?}: {response}");
         tokio::time::sleep(Duration::from_millis(50)).await;

@@ -31,7 +31,8 @@ impl Server {
             return None;
         };
         let url = format!("redis://127.0.0.1:{port}");
-        let (server, started) = (Server { process, url, dir }, Instant::now());
+        let server = Server { process, url, dir };
+        let started = Instant::now();
         while TcpStream::connect(format!("127.0.0.1:{port}")).is_err() {
             assert!(started.elapsed() < Duration::from_secs(20), "Redis is listening");
             std::thread::sleep(Duration::from_millis(10));
@@ -75,8 +76,7 @@ fn request() -> impl Strategy<Value = StoreRequest> {
     let changes = prop::collection::vec(change, 0..4);
     let fenced = || prop::option::weighted(0.2, fence());
     let apply = (once, changes, fenced()).prop_map(|(once, changes, fence)| {
-        let (request, by) = ("r".into(), "x1".into());
-        StoreRequest::Apply(Apply { request, by, once, changes, fence })
+        StoreRequest::Apply(Apply { request: "r".into(), by: "x1".into(), once, changes, fence })
     });
     let put = (key(), -9..9_i64, fenced()).prop_map(|(key, value, fence)| StoreRequest::Put {
         request: "r".into(),
@@ -116,8 +116,13 @@ fn redis_matches_the_simulated_store() {
 
 fn add(delta: i64) -> StoreRequest {
     let changes = vec![Change { key: "balance:ann".into(), delta, floor: None }];
-    let (request, by) = ("r".into(), "x1".into());
-    StoreRequest::Apply(Apply { request, by, once: None, changes, fence: None })
+    StoreRequest::Apply(Apply {
+        request: "r".into(),
+        by: "x1".into(),
+        once: None,
+        changes,
+        fence: None,
+    })
 }
 
 #[tokio::test]

@@ -377,7 +377,8 @@ impl CheckResults {
             let Detail { text, mut subject } = detail();
             subject.is_quorum = check.concerns_quorum();
             subject.is_read = check.concerns_reads();
-            let (at, event) = (self.now, self.event);
+            let at = self.now;
+            let event = self.event;
             self.violations.push(Violation { check, at, event, detail: text, subject });
         }
     }

@@ -184,7 +184,8 @@ impl RecordHistory {
                     )
                 });
             }
-            (*last, *at) = (record.number.max(*last), offset);
+            *last = record.number.max(*last);
+            *at = offset;
         }
         if !self.failed.is_empty() {
             self.check_not_failed(record, position, checks);
@@ -386,7 +387,8 @@ impl RecordHistory {
         checks: &mut CheckResults,
     ) {
         let (id, offset) = position;
-        let (committed, deleted) = (&partition.committed, partition.deleted);
+        let committed = &partition.committed;
+        let deleted = partition.deleted;
         if let Some(record) = record {
             let position = self.positions.get(&record).copied();
             if position.is_some() || !self.is_forgotten(id, offset) {

@@ -42,9 +42,11 @@ impl Checkers {
         header: &BatchHeader,
     ) -> Option<Closed> {
         self.note_orphan(header);
-        let (is_stale, expired) = (self.reuses_epoch(id, header), self.expired());
+        let is_stale = self.reuses_epoch(id, header);
+        let expired = self.expired();
         let Checkers { settings, checks, partitions, history, recreated, image, .. } = self;
-        let (transactions, applications) = (&mut self.transactions, &self.applications);
+        let transactions = &mut self.transactions;
+        let applications = &self.applications;
         let partition = partitions.get_mut(&id)?;
         partition.sessions.expire(header, expired);
         if partition.is_forgotten(batch, header, expired)

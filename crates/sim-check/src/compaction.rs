@@ -203,7 +203,8 @@ impl Partition {
                 self.compactions.horizons.entry(batch.base).or_insert(horizon);
             }
         }
-        let (compactions, created) = (&self.compactions, &self.created);
+        let compactions = &self.compactions;
+        let created = &self.created;
         let new =
             new.into_iter().map(|batch| compactions.with_original_digest(batch, created)).collect();
         replica.log.replace(from, to, new);

@@ -58,7 +58,8 @@ impl Checkers {
     pub(super) fn metadata_committed(&mut self, fresh: &[ShadowBatch]) {
         for batch in fresh {
             let mut touched: BTreeMap<PartitionId, Option<PartitionImage>> = BTreeMap::new();
-            let (mut restarted, mut transitions) = (BTreeSet::new(), Vec::new());
+            let mut restarted = BTreeSet::new();
+            let mut transitions = Vec::new();
             for record in record::records(&batch.bytes).unwrap_or_default() {
                 let Some(value) = record.value else { continue };
                 let Ok(change) = MetadataRecord::decode(&value) else { continue };

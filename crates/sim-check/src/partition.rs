@@ -449,14 +449,16 @@ impl Partition {
     ) -> Vec<ShadowBatch> {
         let id = self.id;
         let replica = self.replicas.entry(node).or_default();
-        let (end, begins) = (replica.log.end(), replica.begins);
+        let end = replica.log.end();
+        let begins = replica.begins;
         // A compacted log may start in a gap before its first batch.
         let first = replica.log.start();
         let start = if self.compactions.is_empty() { first } else { first.min(begins) };
         // A log may start only where no earlier committed record remains.
         let within = start <= hwm && hwm <= end && self.has_nothing_below(begins);
         checks.expect(Check::Bounds, within, || {
-            let (node, deleted) = (naming::server(node), self.deleted);
+            let node = naming::server(node);
+            let deleted = self.deleted;
             if hwm > end {
                 detail!(
                     [partition(id), process(&node)],

@@ -69,7 +69,8 @@ fn out_of_sequence(
     known: Option<ProducerHistory>,
 ) -> Detail {
     let wrote = wrote(id, batch, header);
-    let (epoch, first) = (header.producer_epoch, header.base_sequence);
+    let epoch = header.producer_epoch;
+    let first = header.base_sequence;
     match known {
         Some(known) if epoch < known.epoch => detail!(
             [partition(id), batch(batch), offset(known.last.offset)],
@@ -112,7 +113,8 @@ impl Sessions {
             self.unnumbered(id, batch, header, checks);
             return;
         }
-        let (epoch, first) = (header.producer_epoch, header.base_sequence);
+        let epoch = header.producer_epoch;
+        let first = header.base_sequence;
         let known = self.by_producer.get(&header.producer_id).copied();
         let message = || out_of_sequence(id, batch, header, known);
         if let Some(session) = known {
@@ -184,7 +186,8 @@ impl Sessions {
         header: &BatchHeader,
         checks: &mut CheckResults,
     ) {
-        let (epoch, last) = (header.producer_epoch, LastBatch::of(batch, header));
+        let epoch = header.producer_epoch;
+        let last = LastBatch::of(batch, header);
         let new = ProducerHistory { epoch, next: 0, last, numbered: None };
         let session = self.by_producer.entry(header.producer_id).or_insert(new);
         checks.expect(Check::ProducerEpochMonotone, epoch >= session.epoch, || {

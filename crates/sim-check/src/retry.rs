@@ -51,7 +51,8 @@ impl Checkers {
                 RecordId::in_batch(&batch.bytes).map(|(record, _)| record).collect::<Vec<_>>()
             });
             self.history.requested((node, from, correlation), records);
-            let (event, request) = (self.checks.event(), Arc::clone(request));
+            let event = self.checks.event();
+            let request = Arc::clone(request);
             self.last_produce = Some(LastProduce { event, node, from, correlation, request });
         } else if let Request::AlterPartition(alter) = &**request {
             for proposal in &alter.partitions {

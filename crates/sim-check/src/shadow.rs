@@ -334,7 +334,8 @@ pub struct Mismatch {
 
 impl fmt::Display for Mismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (held, committed) = (self.held.describe(), self.committed.describe());
+        let held = self.held.describe();
+        let committed = self.committed.describe();
         if held == committed {
             write!(f, "content at {held} that differs from the committed content")
         } else {
@@ -377,7 +378,8 @@ impl Replica {
             if is_required || is_here {
                 let Some(batch) = held.next() else { break };
                 if !batch.same(expected) {
-                    let (committed, held) = (Box::new(expected.clone()), Box::new(batch.clone()));
+                    let committed = Box::new(expected.clone());
+                    let held = Box::new(batch.clone());
                     return Err(Mismatch { committed, held });
                 }
             }

@@ -65,8 +65,9 @@ impl Calls {
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "no single setting limits the other calls")]
 fn limit(op: &Op, step: &Step<'_>) -> Option<(&'static str, Duration)> {
-    let (producer, consumer, admin) =
-        (&step.scenario.producer, &step.scenario.consumer, &step.scenario.admin);
+    let producer = &step.scenario.producer;
+    let consumer = &step.scenario.consumer;
+    let admin = &step.scenario.admin;
     let send = producer.max_block + producer.delivery_timeout;
     Some(match op {
         Op::Poll { timeout, .. } => ("a poll", *timeout),

@@ -49,18 +49,17 @@ impl<'a> Step<'a> {
         effects: &'a [Effect],
         is_audit: bool,
     ) -> Self {
-        let (begun, responses, longest_call) = (Vec::new(), Vec::new(), Duration::ZERO);
         Step {
             scenario,
             now,
             input,
             effects,
             is_audit,
-            begun,
-            responses,
+            begun: Vec::new(),
+            responses: Vec::new(),
             request: None,
             logs_on_disk: 0,
-            longest_call,
+            longest_call: Duration::ZERO,
         }
     }
 
@@ -114,7 +113,8 @@ impl CheckContext<'_> {
     /// Records, in an audit, that obligation `key` is pending. Returns `false` once it has been
     /// pending in consecutive audits for longer than `limit` plus a tolerance.
     pub fn may_be_pending(&mut self, key: impl Hash, limit: Duration) -> bool {
-        let (obligations, key) = (&mut *self.obligations, FxBuildHasher.hash_one(key));
+        let obligations = &mut *self.obligations;
+        let key = FxBuildHasher.hash_one(key);
         let pending = obligations
             .before
             .get(&key)
@@ -153,7 +153,8 @@ impl PendingObligations {
         let passed = now.since(self.audited);
         if passed >= MIN_AUDIT_INTERVAL {
             self.before = std::mem::take(&mut self.now);
-            (self.audited, self.passed) = (now, passed.min(MAX_COUNTED_INTERVAL));
+            self.audited = now;
+            self.passed = passed.min(MAX_COUNTED_INTERVAL);
         }
         passed >= MIN_AUDIT_INTERVAL
     }

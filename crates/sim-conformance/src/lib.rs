@@ -145,7 +145,8 @@ impl Conformance {
         if halts && machine.broker().is_none() {
             return;
         }
-        let (name, now) = (world.name(process), world.clock(process));
+        let name = world.name(process);
+        let now = world.clock(process);
         let is_audit = !halts && model.obligations.is_audit(now.mono);
         let scenario = model.scenario.as_ref().unwrap_or(&self.scenario);
         let mut step = Step::new(scenario, now, &input, effects, is_audit);
@@ -157,8 +158,8 @@ impl Conformance {
         model.requests.step(&mut step, cx);
         model.wakes.step(&step, machine, cx);
         if let Some(broker) = machine.broker() {
-            let (at, disk) =
-                (StepView { step: &step, broker, requests: &model.requests }, world.disk(process));
+            let at = StepView { step: &step, broker, requests: &model.requests };
+            let disk = world.disk(process);
             if halts {
                 return model.server.halts(at, cx);
             } else if is_start {

@@ -198,7 +198,8 @@ impl Requests {
         let first = queue.requests.front().filter(|_| queue.muted_until.is_none());
         let Some((_, request)) = first else { return };
         self.last_seq += 1;
-        (queue.since, queue.seq) = (step.now.mono, AttemptId(self.last_seq));
+        queue.since = step.now.mono;
+        queue.seq = AttemptId(self.last_seq);
         self.begun.push(queue.seq);
         step.begun.push(Arc::clone(request));
     }
@@ -238,7 +239,8 @@ impl Requests {
             self.completed.push(queue.seq);
             step.responses.push(SentResponse { request, response, waited });
         }
-        (queue.is_dropped, queue.has_new_log) = (false, false);
+        queue.is_dropped = false;
+        queue.has_new_log = false;
         queue.muted_until = step.notes().find_map(|note| {
             let Event::Throttled { request, time, .. } = note else { return None };
             (*request == (conn, correlation)).then(|| step.now.mono + *time)

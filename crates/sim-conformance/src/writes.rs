@@ -117,7 +117,8 @@ fn stores(
     else {
         return;
     };
-    let (id, topic) = (replica.id(), &replica.log().config().topic);
+    let id = replica.id();
+    let topic = &replica.log().config().topic;
     let has_isr = request.acks != Acks::All
         || replica.isr_view().is_some_and(|isr| isr.committed.len() >= min_isr(replica));
     let is_allowed = has_isr

@@ -15,7 +15,8 @@ pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<String> {
         all.extend(reasons.map(|reason| format!("the claim changed cannot be judged: {reason}")));
     }
     all.extend(baseline.inventory.unknown());
-    let (bound, count) = (highest_bound(claims), baseline.count());
+    let bound = highest_bound(claims);
+    let count = baseline.count();
     if !baseline.can_repeat && bound.saturating_mul(4) >= count && bound > 0 {
         all.push(format!(
             "too few of the {count} inputs follow a fault to exceed a bound of {bound}; raise \

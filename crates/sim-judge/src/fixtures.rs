@@ -129,9 +129,12 @@ impl Builder {
         let operation =
             Operation { protocol, dependency, access, verb: verb.into(), object: object.into() };
         for input in inputs {
-            let (at, index) = (self.wait(1).history.active, self.history.calls.len());
+            let at = self.wait(1).history.active;
+            let index = self.history.calls.len();
             let mut call = Call::new(at, self.by.clone(), operation.clone());
-            (call.inputs, call.executed, call.committed) = (vec![input], Some(at), Some(at));
+            call.inputs = vec![input];
+            call.executed = Some(at);
+            call.committed = Some(at);
             call.transaction = index.try_into().unwrap();
             change(&mut call);
             let trace = &mut self.history.inputs[input];
@@ -143,7 +146,9 @@ impl Builder {
                 Access::Write if !call.has_tokens() => {}
                 Access::Insert => trace.rows.entry(table).or_default().seen.push(at),
                 Access::Write => trace.rows.entry(route).or_default().seen.push(at),
-                Access::Delete => drop(trace.rows.remove(&table)),
+                Access::Delete => {
+                    trace.rows.remove(&table);
+                }
                 Access::Read | Access::Update => {}
             }
             self.history.calls.push(call);
@@ -158,7 +163,8 @@ impl Builder {
     }
 
     pub fn request(&mut self, api: Api, topic: Option<&str>) -> &mut Builder {
-        let (process, topic) = (self.by.process().into(), topic.map(Into::into));
+        let process = self.by.process().into();
+        let topic = topic.map(Into::into);
         self.wait(1);
         self.history.requests.insert(RequestKind { process, api, topic }, self.history.active);
         self
@@ -234,7 +240,8 @@ impl Builder {
     /// Sends one batch with an output for each input.
     pub fn send_to(&mut self, topic: &str, inputs: Range<usize>, sent: Sent) -> &mut Builder {
         self.request(Api::Produce, Some(topic));
-        let (at, index) = (self.history.active, self.history.batches.len());
+        let at = self.history.active;
+        let index = self.history.batches.len();
         let (result, error) = match sent {
             Sent::Written | Sent::Discarded => (Some(ErrorCode::None), Some(ErrorCode::None)),
             Sent::Rejected(error) => (None, Some(error)),
@@ -294,20 +301,26 @@ impl Builder {
     }
 
     pub fn check(&mut self, passes: bool) -> &mut Builder {
-        let (started, ended) = (self.wait(1).history.active, self.wait(1).history.active);
-        let (inputs, failure) = (self.history.inputs.len(), (!passes).then(|| "failed".into()));
+        let started = self.wait(1).history.active;
+        let ended = self.wait(1).history.active;
+        let inputs = self.history.inputs.len();
+        let failure = (!passes).then(|| "failed".into());
         self.history.checks.push(Check { started, ended, inputs, failure });
         self
     }
 
     fn new_commit(&self, topic: &str, offset: usize, transactional_id: Option<Name>) -> Commit {
-        let (at, by, of) = (self.history.active, self.by.clone(), partition(topic, 0));
-        let (offset, has_generation) = (offset.try_into().unwrap(), self.has_generation);
+        let at = self.history.active;
+        let by = self.by.clone();
+        let of = partition(topic, 0);
+        let offset = offset.try_into().unwrap();
+        let has_generation = self.has_generation;
         Commit { at, by, group: self.group.into(), of, offset, transactional_id, has_generation }
     }
 
     fn apply(&mut self, commit: Commit) {
-        let (process, topic) = (commit.by.process().into(), commit.of.topic.clone());
+        let process = commit.by.process().into();
+        let topic = commit.of.topic.clone();
         let reader = Reader { process, topic, group: commit.group.clone() };
         self.history.offsets.entry(reader).or_default().insert(0, commit.offset);
         self.history.commits.push(commit);
@@ -347,7 +360,8 @@ impl Builder {
     pub fn accept(&mut self, by: Option<&str>) -> &mut Builder {
         let accepted = Submission::Accepted { at: self.history.active, by: by.map(Into::into) };
         for trace in &mut self.history.inputs {
-            (trace.submission, trace.records) = (Some(accepted.clone()), Vec::new());
+            trace.submission = Some(accepted.clone());
+            trace.records = Vec::new();
         }
         self.history.requests.retain(|kind, _| kind.api == Api::Produce);
         self

@@ -74,7 +74,8 @@ impl Recorder {
     /// # Errors
     /// If the file cannot be written.
     pub fn checkpoint(&mut self, at: Instant, session: &Session, is_end: bool) -> io::Result<()> {
-        let (world, kind) = (&session.run.world, if is_end { END } else { CHECKPOINT });
+        let world = &session.run.world;
+        let kind = if is_end { END } else { CHECKPOINT };
         self.entry(kind, at, world.events(), world.digest().to_string().as_bytes())?;
         self.0.flush()
     }
@@ -121,9 +122,11 @@ fn read_entry(file: &mut BufReader<File>) -> io::Result<Option<Entry>> {
         result => result?,
     }
     let field = |bytes: &[u8]| bytes.iter().fold(0, |all, byte| (all << 8) | u64::from(*byte));
-    let (mut payload, length) = (Vec::new(), field(&head[17..]));
+    let mut payload = Vec::new();
+    let length = field(&head[17..]);
     let read = file.take(length).read_to_end(&mut payload)?;
-    let (at, number) = (Instant::from_nanos(field(&head[1..9])), field(&head[9..17]));
+    let at = Instant::from_nanos(field(&head[1..9]));
+    let number = field(&head[9..17]);
     Ok((read.try_into() == Ok(length)).then_some(Entry { kind: head[0], at, number, payload }))
 }
 
@@ -168,7 +171,9 @@ pub fn replay(path: &Path, timeline: bool) -> Result<Replayed, String> {
     }
     let header: Header = serde_json::from_slice(&line()?).map_err(|_| damaged())?;
     let session = Session::boot(&header.setup, Timestamp(header.booted_ms), timeline)?;
-    let (booted, mut last, mut matched) = (session.run.world.now(), Instant::ZERO, 0);
+    let booted = session.run.world.now();
+    let mut last = Instant::ZERO;
+    let mut matched = 0;
     let mut replayed = Replayed { session, divergence: None, is_complete: false };
     while let Some(entry) = read_entry(&mut file).map_err(unreadable)? {
         if entry.at < last || entry.at.since(last) > LONGEST_GAP {
@@ -176,13 +181,15 @@ pub fn replay(path: &Path, timeline: bool) -> Result<Replayed, String> {
         }
         last = entry.at;
         // Another release may take longer to boot.
-        let (session, now) = (&mut replayed.session, entry.at.max(booted));
+        let session = &mut replayed.session;
+        let now = entry.at.max(booted);
         if entry.kind == CHECKPOINT || entry.kind == END {
             session.advance(now, &mut |_| {});
             if session.run.world.digest().to_string().as_bytes() != entry.payload {
                 replayed.divergence.get_or_insert((matched, entry.number));
             }
-            (matched, replayed.is_complete) = (entry.number, entry.kind == END);
+            matched = entry.number;
+            replayed.is_complete = entry.kind == END;
         } else {
             session.input(now, entry.into_input().ok_or_else(damaged)?);
         }

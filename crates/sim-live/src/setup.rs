@@ -110,8 +110,8 @@ fn apply_defaults(scenario: &mut Scenario, text: &Text) {
     broker.auto_create_topics |= is_open("auto.create.topics.enable");
     if is_open("default.replication.factor") {
         let replicas = i16::try_from(cluster.brokers.min(3)).expect("at most three");
-        (broker.default_replication_factor, controller.default_replication_factor) =
-            (replicas, replicas);
+        broker.default_replication_factor = replicas;
+        controller.default_replication_factor = replicas;
     }
     if is_open("group.initial.rebalance.delay.ms") {
         broker.group_initial_rebalance_delay = Duration::ZERO;
@@ -127,7 +127,8 @@ fn apply_defaults(scenario: &mut Scenario, text: &Text) {
         phases.safety = ENDLESS;
     }
     // The controller would use only the brokers that have registered by then.
-    let (mut first, brokers) = (0, cluster.brokers);
+    let mut first = 0;
+    let brokers = cluster.brokers;
     for topic in
         topics.iter_mut().filter(|it| it.assignments.is_empty() && cluster.racks.is_empty())
     {

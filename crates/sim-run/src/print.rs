@@ -86,7 +86,8 @@ pub fn in_full(report: &Report, timeline: &[String]) -> String {
             true => String::new(),
             false => format!("event {} ", finding.event),
         };
-        let (property, at) = (property(finding), seconds(finding.at_ms));
+        let property = property(finding);
+        let at = seconds(finding.at_ms);
         let _ = writeln!(text, "\n{property}\n  {event}at {at}: {}", finding.detail);
     }
     if report.findings.len() > VIOLATIONS {
@@ -434,7 +435,8 @@ mod tests {
             checked(&counts.map(|(code, count)| (code.to_owned(), count)))
         };
         let untested = "not tested  no loss of acknowledged records";
-        let (none, some) = (text(0), text(2));
+        let none = text(0);
+        let some = text(2);
         assert!(
             none.find(untested).is_some_and(|at| Some(at) < none.find("transaction")),
             "{none}"

@@ -30,7 +30,8 @@ pub fn list_row(label: &str, items: impl IntoIterator<Item = String>) -> String 
 }
 
 fn wrap<'a>(label: &str, pieces: impl Iterator<Item = &'a str>) -> String {
-    let (mut text, mut column) = (format!("{label:LABEL$}"), LABEL);
+    let mut text = format!("{label:LABEL$}");
+    let mut column = LABEL;
     for piece in pieces {
         let width = piece.chars().count();
         if column > LABEL && column + 1 + width > WIDTH {

@@ -29,8 +29,15 @@ impl Clock {
     /// Creates an accurate clock. `origin` is its monotonic time at time zero, which differs for
     /// each process.
     pub(super) fn new(origin: u64) -> Self {
-        let (epoch_ms, unseen) = (EPOCH_MS, Vec::new());
-        Clock { base: 0, mono: origin, wall_ns: 0, ppm: 0, frozen: false, epoch_ms, unseen }
+        Clock {
+            base: 0,
+            mono: origin,
+            wall_ns: 0,
+            ppm: 0,
+            frozen: false,
+            epoch_ms: EPOCH_MS,
+            unseen: Vec::new(),
+        }
     }
 
     /// Returns the nanoseconds that this clock counts between `base` and the true time `at`.
@@ -122,7 +129,9 @@ impl Clock {
     pub(super) fn heal(&mut self, now: Instant) {
         self.rebase(now);
         let Clock { base: _, mono: _, wall_ns, ppm, frozen, epoch_ms: _, unseen } = self;
-        (*wall_ns, *ppm, *frozen) = (signed(now.as_nanos()), 0, false);
+        *wall_ns = signed(now.as_nanos());
+        *ppm = 0;
+        *frozen = false;
         unseen.clear();
     }
 

@@ -78,7 +78,8 @@ impl<N: Node> World<N> {
         number: u64,
         observer: &mut impl Observer<N>,
     ) {
-        (self.crash_point, self.is_cut_short) = (None, false);
+        self.crash_point = None;
+        self.is_cut_short = false;
         let now = self.time;
         let (disk, profile) = self.disk_and_faults(process);
         let (mut image, images) = disk.image(number, now, profile);

@@ -40,7 +40,8 @@ impl Digest {
         let DigestStep { first, second } = step;
         let low = fold(self.low ^ first, FIRST) ^ self.high.rotate_left(32);
         let high = fold(self.high ^ second, SECOND).wrapping_add(self.low.rotate_left(23));
-        (self.low, self.high) = (fold(low ^ second, SECOND), fold(high ^ first, FIRST));
+        self.low = fold(low ^ second, SECOND);
+        self.high = fold(high ^ first, FIRST);
     }
 }
 
@@ -148,7 +149,8 @@ impl DigestStep {
     #[inline]
     fn word(&mut self, word: u64) {
         let (low, high) = multiply(self.first ^ word, THIRD);
-        (self.first, self.second) = (low ^ self.second, high);
+        self.first = low ^ self.second;
+        self.second = high;
     }
 
     /// Hashes two words in parallel, for byte slices.
@@ -156,7 +158,8 @@ impl DigestStep {
     fn two_words(&mut self, one: u64, other: u64) {
         let (low, high) = multiply(self.first ^ one, THIRD);
         let (other_low, other_high) = multiply(self.second ^ other, SECOND);
-        (self.first, self.second) = (low ^ other_high, high ^ other_low);
+        self.first = low ^ other_high;
+        self.second = high ^ other_low;
     }
 }
 
@@ -281,12 +284,14 @@ mod tests {
         };
         let of = |content: &Arc<Response>, content_hash| {
             let mut step = DigestStep::default();
-            let (conn, correlation) = (ConnId(1), CorrelationId(2));
+            let conn = ConnId(1);
+            let correlation = CorrelationId(2);
             let response = Arc::clone(content);
             step.input(&Input::Response { conn, correlation, response }, content_hash);
             (step.first, step.second)
         };
-        let (one, other) = (response(true), response(false));
+        let one = response(true);
+        let other = response(false);
         assert_eq!(of(&one, None), of(&one, Some(ContentHash::of(&one))));
         assert_ne!(of(&one, None), of(&other, None));
     }

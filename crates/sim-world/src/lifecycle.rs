@@ -29,7 +29,8 @@ impl<N: Node> World<N> {
         if std::mem::take(&mut slot.is_reconfigured) && slot.incarnation > 1 {
             self.faults.count(Fault::Reconfigure);
         }
-        let (id, incarnation) = (u64::from(process.0), u64::from(slot.incarnation));
+        let id = u64::from(process.0);
+        let incarnation = u64::from(slot.incarnation);
         let seed = self.seed.bytes("process", id, incarnation);
         let now = slot.clock.read(self.time);
         let mut out = std::mem::take(&mut self.out);
@@ -263,7 +264,8 @@ impl<N: Node> World<N> {
     /// full disk. `None` means no limit.
     pub fn set_capacity(&mut self, process: ProcessId, capacity: Option<u64>) {
         let disk = Arc::make_mut(&mut self.processes[process.index()].disk);
-        (disk.capacity, disk.has_overflowed) = (capacity, false);
+        disk.capacity = capacity;
+        disk.has_overflowed = false;
     }
 
     /// Fails the next write or flush of `log` with EIO. If `log` is `None`, any file or log

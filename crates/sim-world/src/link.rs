@@ -157,7 +157,8 @@ impl Links {
         let next = u32::try_from(self.links.len()).expect("fewer than 2^32 links");
         let index = *self.indexes.entry((from, to)).or_insert(next);
         if index == next {
-            let (a, b) = (u64::from(from.0), u64::from(to.0));
+            let a = u64::from(from.0);
+            let b = u64::from(to.0);
             self.links.push(Link {
                 stream: SmallStream::new(self.seed, "link", a, b),
                 overrides: None,

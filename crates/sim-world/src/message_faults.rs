@@ -52,8 +52,14 @@ impl MessageFaults {
                 "reset" => message_faults.resets = true,
                 "break" => message_faults.breaks = Some(time()?),
                 "corrupt" => message_faults.flip = Some(Flip::parse(numbers)?),
-                "delay" => (message_faults.is_delayed, message_faults.late) = (true, time()?),
-                "reorder" => (message_faults.is_loose, message_faults.late) = (true, time()?),
+                "delay" => {
+                    message_faults.late = time()?;
+                    message_faults.is_delayed = true;
+                }
+                "reorder" => {
+                    message_faults.late = time()?;
+                    message_faults.is_loose = true;
+                }
                 "copy" => message_faults.copy_after = Some(time()?),
                 _ => return None,
             }

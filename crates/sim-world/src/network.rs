@@ -97,7 +97,8 @@ impl<N: Node> World<N> {
         }
         let link = direction.link;
         if self.links.may_linger(link) {
-            let (from, to) = (connection.end(side).process, connection.end(side.other()).process);
+            let from = connection.end(side).process;
+            let to = connection.end(side.other()).process;
             let drawn = self.links.close_delay(link);
             if let Some(close_delay) = self.chance_log.close_delay(from, to, drawn) {
                 connection.direction_mut(side).not_before = self.time + close_delay;
@@ -239,7 +240,8 @@ impl<N: Node> World<N> {
         if !self.chance_log.is_active() {
             return message_faults;
         }
-        let (from, to) = (connection.end(sender).process, connection.end(sender.other()).process);
+        let from = connection.end(sender).process;
+        let to = connection.end(sender.other()).process;
         let payload = message.payload().expect("`Fin` has no faults");
         self.chance_log.message_faults(from, to, payload, message_faults)
     }
@@ -300,7 +302,8 @@ impl<N: Node> World<N> {
         }
         let is_sender_closed = connection.end(sender).state == EndState::Closed;
         let receiver = connection.end(sender.other());
-        let (process, conn) = (receiver.process, receiver.conn);
+        let process = receiver.process;
+        let conn = receiver.conn;
         if receiver.state != EndState::Open {
             self.on_closed_end(handle, sender.other());
             return None;
@@ -393,7 +396,8 @@ impl<N: Node> World<N> {
 
     pub(super) fn refused(&mut self, handle: ConnectionRef) -> Option<(ProcessId, Input)> {
         let end = self.connections.get(handle)?.end(Side::Client);
-        let (process, conn) = (end.process, end.conn);
+        let process = end.process;
+        let conn = end.conn;
         self.connections.free(handle);
         self.processes[process.index()].remove_outbound(conn);
         Some((process, Input::Closed { conn }))

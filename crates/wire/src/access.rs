@@ -125,7 +125,8 @@ impl Wire<Vec<DescribeAclsResource>> for Vec<Acl> {
     fn from_wire(wire: Vec<DescribeAclsResource>, version: i16) -> Self {
         let mut acls = Vec::new();
         for resource in wire {
-            let (kind, pattern_type) = (resource.resource_type, resource.pattern_type);
+            let kind = resource.resource_type;
+            let pattern_type = resource.pattern_type;
             acls.extend(resource.acls.into_iter().filter_map(|acl| {
                 let name = resource.resource_name.clone();
                 let texts =
@@ -275,7 +276,8 @@ impl Wire<ScramCredentialUpsertion> for ScramUpsertion {
             }
             None => keys(mechanism, &wire.salted_password),
         };
-        let (salt, iterations) = (wire.salt, wire.iterations);
+        let salt = wire.salt;
+        let iterations = wire.iterations;
         let credential = ScramCredential { salt, stored_key, server_key, iterations };
         ScramUpsertion { user: Wire::from_wire(wire.name, version), mechanism, credential }
     }

@@ -108,7 +108,8 @@ impl Wire<wire::BrokerHeartbeatRequest> for BrokerHeartbeatRequest {
         let logs = logs.chunks_exact(LOG_REPORT_BYTES).map(|mut log| {
             let topic = Uuid::from_bytes(log.get_u128().to_be_bytes());
             let id = PartitionId { topic, partition: log.get_i32() };
-            let (leader_epoch, start) = (LeaderEpoch(log.get_i32()), Offset(log.get_i64()));
+            let leader_epoch = LeaderEpoch(log.get_i32());
+            let start = Offset(log.get_i64());
             let end = LogPoint { epoch: LeaderEpoch(log.get_i32()), offset: Offset(log.get_i64()) };
             (id, LogReport { leader_epoch, start, end, is_incomplete: log.get_u8() != 0 })
         });

@@ -157,7 +157,8 @@ impl Wire<wire::offset_fetch_request::OffsetFetchRequestGroup> for OffsetFetchGr
         if let Some((member, epoch)) = &self.member
             && version >= 9
         {
-            (out.member_id, out.member_epoch) = (Some(member.to_wire(version)), *epoch);
+            out.member_id = Some(member.to_wire(version));
+            out.member_epoch = *epoch;
         }
         out
     }
@@ -191,8 +192,8 @@ impl Wire<wire::OffsetFetchResponse> for OffsetFetchResponse {
             return OffsetFetchResponse { groups: Wire::from_wire(wire.groups, version) };
         }
         // These versions omit the group ID, because the request has only one group.
-        let (error, partitions) =
-            (Wire::from_wire(wire.error_code, version), Wire::from_wire(wire.topics, version));
+        let error = Wire::from_wire(wire.error_code, version);
+        let partitions = Wire::from_wire(wire.topics, version);
         OffsetFetchResponse { groups: vec![FetchedGroup { group: "".into(), error, partitions }] }
     }
 }

@@ -39,14 +39,16 @@ impl Wire<wire::FetchRequest> for FetchRequest {
         if let Some(session) = &self.session
             && version >= 7
         {
-            (out.session_id, out.session_epoch) = (session.id, session.epoch);
+            out.session_id = session.id;
+            out.session_epoch = session.epoch;
             out.forgotten_topics_data = session.forgotten.to_wire(version);
         }
         out
     }
 
     fn from_wire(wire: wire::FetchRequest, version: i16) -> Self {
-        let (id, epoch) = (wire.session_id, wire.session_epoch);
+        let id = wire.session_id;
+        let epoch = wire.session_epoch;
         let forgotten = Wire::from_wire(wire.forgotten_topics_data, version);
         let has_session = (id, epoch) != (0, FetchSession::CLOSE);
         FetchRequest {

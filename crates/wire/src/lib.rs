@@ -140,7 +140,9 @@ fn head_of(frame: &Bytes) -> Result<(i16, Head)> {
         return Err(CodecError::cut());
     }
     let mut peek = &frame[..];
-    let (key, version, correlation) = (peek.get_i16(), peek.get_i16(), peek.get_i32());
+    let key = peek.get_i16();
+    let version = peek.get_i16();
+    let correlation = peek.get_i32();
     Ok((key, Head { version, correlation, extras: Extras::default() }))
 }
 
@@ -198,13 +200,15 @@ pub fn decode_request(
     {
         *client_id = Some(client());
     } else if let Request::JoinGroup(join) = &mut request {
-        (join.client_id, join.client_host) = (client(), Arc::clone(host));
+        join.client_id = client();
+        join.client_host = Arc::clone(host);
         // Version 0 uses the session timeout as the rebalance timeout.
         if version == 0 {
             join.rebalance_timeout = join.session_timeout;
         }
     } else if let Request::ConsumerGroupHeartbeat(heartbeat) = &mut request {
-        (heartbeat.client_id, heartbeat.client_host) = (client(), Arc::clone(host));
+        heartbeat.client_id = client();
+        heartbeat.client_host = Arc::clone(host);
         // KIP-1082: in version 0, the broker generates the member ID.
         if version == 0 && heartbeat.member_epoch == 0 && heartbeat.member.is_empty() {
             heartbeat.member = uuid::Uuid::from_bytes(new_member_id()).to_string().into();

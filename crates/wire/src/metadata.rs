@@ -172,8 +172,10 @@ impl Wire<wire::FindCoordinatorResponse> for FindCoordinatorResponse {
         if version < 4
             && let Some(found) = out.coordinators.pop()
         {
-            (out.error_code, out.node_id) = (found.error_code, found.node_id);
-            (out.host, out.port) = (found.host, found.port);
+            out.error_code = found.error_code;
+            out.node_id = found.node_id;
+            out.host = found.host;
+            out.port = found.port;
         }
         out
     }

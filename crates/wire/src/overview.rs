@@ -69,7 +69,8 @@ impl Wire<wire::DescribeLogDirsResponse> for DescribeLogDirsResponse {
         out.with_results(vec![directory.with_topics(topics)])
     }
     fn from_wire(wire: wire::DescribeLogDirsResponse, version: i16) -> Self {
-        let (error, mut logs) = (ErrorCode::from_code(wire.error_code), Vec::new());
+        let error = ErrorCode::from_code(wire.error_code);
+        let mut logs = Vec::new();
         let directory = wire.results.first().and_then(|result| {
             Some(LogDirectory {
                 path: result.log_dir.as_str().into(),

@@ -61,7 +61,8 @@ impl<G> Pending<G> {
         };
         let is_produce = |request: &Arc<Request>| matches!(**request, Request::Produce(_));
         let is_large = request.as_ref().is_some_and(|request| !is_produce(request));
-        let (correlation, head) = (CorrelationId(self.next), incoming.head);
+        let correlation = CorrelationId(self.next);
+        let head = incoming.head;
         self.next = self.next.wrapping_add(1);
         self.bytes += size;
         let _guard = guard;

@@ -88,8 +88,8 @@ impl Wire<wire::AddPartitionsToTxnResponse> for AddPartitionsToTxnResponse {
         }
         // These versions omit the transactional ID, because the request has only one.
         let partitions = Wire::from_wire(wire.results_by_topic_v3_and_below, version);
-        let (error, transactions) = (ErrorCode::None, vec![("".into(), partitions)]);
-        AddPartitionsToTxnResponse { error, transactions }
+        let transactions = vec![("".into(), partitions)];
+        AddPartitionsToTxnResponse { error: ErrorCode::None, transactions }
     }
 }
 

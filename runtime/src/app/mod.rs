@@ -206,7 +206,9 @@ impl<P: Processor + Send + 'static> Service<P> {
         let mut preparing = JoinSet::new();
         preparing.spawn(service_topics.clone().prepare());
         let times = Histogram::new(exponential_buckets(0.000_25, 2.0, 18));
-        let (clock, mut members, mut nodes) = (Clock::start(), Vec::new(), JoinSet::new());
+        let clock = Clock::start();
+        let mut members = Vec::new();
+        let mut nodes = JoinSet::new();
         for setup in self.setups(&resolved) {
             let (mailbox, inbox) = mpsc::unbounded_channel();
             let (outcome_tx, closed) = mpsc::unbounded_channel();
@@ -220,7 +222,8 @@ impl<P: Processor + Send + 'static> Service<P> {
             let node =
                 Node::new(mailbox.clone(), Disk::default(), network, clock, view, outcome_tx);
             let processor = self.processor.clone();
-            let (times, ends) = (times.clone(), service_topics.ends.clone());
+            let times = times.clone();
+            let ends = service_topics.ends.clone();
             let start = move |now, out: &mut _| {
                 Worker::start(&setup, processor, seed(), times, ends, now, out)
             };

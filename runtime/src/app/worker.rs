@@ -138,7 +138,8 @@ impl<P: Processor> Worker<P> {
             return Status::not_ready("waits for a place in its group");
         }
         let lags: Vec<u64> = self.lags().map(|(_, _, lag)| lag).collect();
-        let (count, behind) = (lags.len(), lags.iter().sum::<u64>());
+        let count = lags.len();
+        let behind = lags.iter().sum::<u64>();
         Status::ready(format!("reads {count} partitions, {behind} records behind"))
     }
 

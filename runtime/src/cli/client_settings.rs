@@ -51,7 +51,8 @@ impl FileArgs {
         extra: &[&str],
     ) -> Result<(Connector, Vec<Pair>), SettingError> {
         let given = self.config.as_deref().map_or_else(|| Ok(Vec::new()), lines)?;
-        let (mut settings, mut others) = (Settings::default(), Vec::new());
+        let mut settings = Settings::default();
+        let mut others = Vec::new();
         for (name, value, source) in given {
             if CLIENT_SECURITY_SETTINGS.contains(&&*name) {
                 settings.put(&name, &value, source);

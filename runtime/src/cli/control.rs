@@ -45,8 +45,8 @@ pub struct ControlInput {
 impl ControlInput {
     pub fn listen() -> Result<Self, CommandError> {
         let take = |kind| signal(kind).map_err(CommandError::Signal);
-        let (interrupt, terminate) =
-            (take(SignalKind::interrupt())?, take(SignalKind::terminate())?);
+        let interrupt = take(SignalKind::interrupt())?;
+        let terminate = take(SignalKind::terminate())?;
         let lines = BufReader::new(tokio::io::stdin()).lines();
         Ok(ControlInput { interrupt, terminate, lines, open: true })
     }

@@ -187,7 +187,8 @@ pub async fn controller(args: ControllerArgs) -> Result<(), Error> {
     let ControllerArgs { node, listen, with_brokers } = args;
     descriptors::raise_limit();
     let identity = node.identity(Role::Controller).map_err(Error::Usage)?;
-    let (id, allow_unauthenticated) = (identity.id, node.allow_unauthenticated);
+    let id = identity.id;
+    let allow_unauthenticated = node.allow_unauthenticated;
     log::set_node_name(format!("controller {id}"));
     let arguments = Arguments { listen, advertise: None, allow_unauthenticated };
     let http_listener = http::bind(node.http.as_ref()).await?;
@@ -206,7 +207,8 @@ pub async fn broker(args: BrokerArgs) -> Result<(), Error> {
     let BrokerArgs { node, listen, advertise, advertise_to_clients } = args;
     descriptors::raise_limit();
     let mut identity = node.identity(Role::Broker).map_err(Error::Usage)?;
-    let (id, allow_unauthenticated) = (identity.id, node.allow_unauthenticated);
+    let id = identity.id;
+    let allow_unauthenticated = node.allow_unauthenticated;
     log::set_node_name(format!("broker {id}"));
     let prepare = || {
         let arguments = Arguments { listen, advertise, allow_unauthenticated };

@@ -75,7 +75,9 @@ pub async fn produce(args: ProduceArgs) -> Result<(), Error> {
     let topic: TopicName = args.topic.as_str().into();
     // Lines are read as bytes, because records need not be UTF-8.
     let mut lines = BufReader::new(tokio::io::stdin()).split(b'\n');
-    let (mut open, mut failed, mut reason) = (true, 0_u64, String::new());
+    let mut open = true;
+    let mut failed = 0_u64;
+    let mut reason = String::new();
     let mut parse_error = None;
     while open || client.calls > 0 {
         tokio::select! {

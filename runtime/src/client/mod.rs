@@ -50,7 +50,8 @@ impl Client {
         let (mailbox, inbox) = mpsc::unbounded_channel();
         let (outcome_tx, outcomes) = mpsc::unbounded_channel();
         let context = Arc::new(context);
-        let (network, clock) = (Network::Sockets(Arc::clone(&context)), Clock::start());
+        let network = Network::Sockets(Arc::clone(&context));
+        let clock = Clock::start();
         let view = View {
             name: CLIENT_ID.to_owned(),
             status: |_| Status::ready(""),

@@ -100,8 +100,9 @@ impl Topics {
     }
 
     async fn make(&self, topic: CreatableTopic) -> Result<(), ErrorCode> {
-        let (timeout, validate_only, topics) = (self.timeout, false, vec![topic]);
-        let request = CreateTopicsRequest { timeout, validate_only, topics };
+        let timeout = self.timeout;
+        let topics = vec![topic];
+        let request = CreateTopicsRequest { timeout, validate_only: false, topics };
         let response = self.send(Request::CreateTopics(request)).await?;
         let Response::CreateTopics(response) = &*response else { return Err(BAD_RESPONSE) };
         let error = response.topics.first().map_or(BAD_RESPONSE, |topic| topic.error);

@@ -110,7 +110,8 @@ impl BatchIndex {
     /// Returns an empty set that starts after the last indexed batch.
     pub fn unflushed(&self) -> Unflushed {
         let state = self.state();
-        let (from, truncations) = (state.covers, state.truncations);
+        let from = state.covers;
+        let truncations = state.truncations;
         Unflushed { from, end: from, summaries: Vec::new(), truncations }
     }
 
@@ -147,7 +148,8 @@ impl BatchIndex {
         let file = open()?;
         file.read_exact_at(&mut bytes, 0)?;
         let (mut summaries, _) = blocks::decode(MAGIC, &bytes);
-        let (mut covers, mut kept) = (0, 0);
+        let mut covers = 0;
+        let mut kept = 0;
         for (size, length) in sizes(&summaries).zip(lengths(&summaries)) {
             if covers + size > position {
                 break;
@@ -157,7 +159,8 @@ impl BatchIndex {
         }
         summaries.truncate(kept);
         file.set_len(HEAD)?;
-        (state.end, state.covers) = (HEAD, 0);
+        state.end = HEAD;
+        state.covers = 0;
         let truncations = state.truncations;
 
         drop(state);

@@ -103,7 +103,8 @@ impl LogDir {
             })?;
         } else {
             clean.write(*size)?;
-            let (source_names, rest) = (rest.map(file_names), rest.unwrap_or(*base));
+            let source_names = rest.map(file_names);
+            let rest = rest.unwrap_or(*base);
             let name = format!("{:020}-{:020}.swap", base.0, rest.0);
             let [index, cleaned] = CLEANED.map(|suffix| file_name(*base, suffix));
             self.with_durable(|dir| {

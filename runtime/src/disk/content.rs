@@ -54,7 +54,8 @@ pub fn whole(bytes: &Bytes) -> usize {
 
 impl SegmentFile {
     pub fn new(log_dir: &Arc<LogDir>, names: [String; 2], batch_index: BatchIndex) -> Self {
-        let (log_dir, names) = (Arc::downgrade(log_dir), Mutex::new(Some(names)));
+        let log_dir = Arc::downgrade(log_dir);
+        let names = Mutex::new(Some(names));
         SegmentFile {
             log_dir,
             names,
@@ -123,7 +124,8 @@ impl SegmentFile {
             self.log()?.read_exact_at(&mut bytes[..length(written - from)], from)?;
         }
         for part in &*parts {
-            let (begin, end) = (part.from.max(from), part.to.min(to));
+            let begin = part.from.max(from);
+            let end = part.to.min(to);
             if begin >= end {
                 continue;
             }

@@ -149,7 +149,8 @@ impl Files {
         let mut ids = (1..).map(LogId);
         for (dir, name, key) in directories {
             let id = if name == LogName::Metadata { Some(LogId(0)) } else { ids.next() };
-            let (id, name) = (id.expect("the range is endless"), Arc::new(name));
+            let id = id.expect("the range is endless");
+            let name = Arc::new(name);
             let mut log = LogFiles::new(Arc::clone(&name), key, dir.clone());
             let segments = checkpoints.get(key, Kind::SEGMENTS).filter(|_| is_clean);
             let start = match disk_state.file(FileKey::Snapshot).filter(|_| id == LogId(0)) {
@@ -203,7 +204,8 @@ impl Files {
 
     /// Returns the log directories in order, and those that are marked for deletion.
     fn directories(&self) -> Result<(Vec<Directory>, Vec<PathBuf>), StorageError> {
-        let (mut found, mut deleted) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut deleted = Vec::new();
         for entry in retrying(|| std::fs::read_dir(&self.root)).map_err(at(&self.root))? {
             let path = entry.map_err(at(&self.root))?.path();
             let Some(dir) = path.file_name().and_then(|name| name.to_str()) else { continue };
@@ -414,7 +416,9 @@ impl Files {
         act: impl FnOnce(&mut LogFiles) -> io::Result<Change>,
     ) -> io::Result<()> {
         let Some(files) = self.logs.get_mut(&log) else { return Ok(()) };
-        let (change, log_dir, dir) = (act(files)?, Arc::clone(&files.log_dir), files.dir.clone());
+        let change = act(files)?;
+        let log_dir = Arc::clone(&files.log_dir);
+        let dir = files.dir.clone();
         if !matches!(&change, Change::Trim(segments) if segments.is_empty()) {
             self.job(Job::Change { log, dir, log_dir, change });
         }

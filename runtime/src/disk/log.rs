@@ -108,7 +108,8 @@ impl LogFiles {
             |gap| Damage { message: format!("the segment {} is missing", file_names(gap)[1]), gap };
         let mut damage: Vec<_> =
             lost.into_iter().filter(|it| !was_deleted(*it)).map(missing).collect();
-        let (mut headers, mut chunks) = (BytesMut::new(), Vec::new());
+        let mut headers = BytesMut::new();
+        let mut chunks = Vec::new();
         // The metadata log is small and is always read in full.
         let mut is_known = *self.name != LogName::Metadata;
         let mut end = Offset::ZERO;
@@ -116,7 +117,8 @@ impl LogFiles {
             let flushed = sizes.get(&base).copied().unwrap_or(0);
             let (segment, found) = Segment::open(&self.dir, &self.log_dir, base, end, flushed)?;
             if found.missing > 0 {
-                let (name, missing) = (&file_names(base)[1], found.missing);
+                let name = &file_names(base)[1];
+                let missing = found.missing;
                 let message = format!("{name} lacks {missing} bytes that were flushed");
                 damage.push(Damage { message, gap: segment.end() });
             }
@@ -199,7 +201,8 @@ impl LogFiles {
             let head = segment.read(position, HEADER_BYTES)?;
             let first = BatchHeader::parse_torn(&head).map_err(io::Error::other)?;
             let to = segment.size().min(position + to_u64(max_bytes.max(first.size())));
-            let (file, log_dir) = (Arc::clone(&segment.file), Arc::clone(&self.log_dir));
+            let file = Arc::clone(&segment.file);
+            let log_dir = Arc::clone(&self.log_dir);
             return Ok(Some(Stored {
                 dir: self.dir.clone(),
                 file,
@@ -246,7 +249,8 @@ impl LogFiles {
     pub fn rewrite(&mut self, from: Offset, to: Offset, batches: &[Bytes]) -> io::Result<Change> {
         let at = self.segment_index(from);
         let old = &self.segments[at];
-        let (start, end) = (old.start()?, old.find(from, |batch| batch.base_offset >= from)?);
+        let start = old.start()?;
+        let end = old.find(from, |batch| batch.base_offset >= from)?;
         // The active segment is kept even if it becomes empty.
         let is_removable = at + 1 < self.segments.len()
             && old.find(to, |batch| batch.base_offset >= to)? == old.size();
@@ -260,7 +264,8 @@ impl LogFiles {
             at + 1
         };
         let (clean, rest) = self.segments.split_at_mut(at);
-        let (clean, old) = (&mut clean[at - 1], &mut rest[0]);
+        let clean = &mut clean[at - 1];
+        let old = &mut rest[0];
         clean.take(old, start, end, batches);
         let rewrite = Rewrite {
             clean: Arc::clone(&clean.file),
@@ -299,7 +304,8 @@ fn list_segments(
     dir: &Path,
     expected: &BTreeMap<Offset, u64>,
 ) -> io::Result<(BTreeSet<Offset>, BTreeSet<Offset>)> {
-    let (mut logs, mut indexes) = (BTreeSet::new(), BTreeSet::new());
+    let mut logs = BTreeSet::new();
+    let mut indexes = BTreeSet::new();
     for entry in retrying(|| std::fs::read_dir(dir))? {
         let file = entry?.file_name();
         let base = |suffix| file.to_str()?.strip_suffix(suffix)?.parse().ok().map(Offset);

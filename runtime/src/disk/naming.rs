@@ -50,7 +50,8 @@ pub fn deleted_name(name: &LogName) -> String {
 /// Identifies a new log in its directory, and returns its key.
 pub fn write_identity(dir: &Path, name: &LogName) -> io::Result<LogKey> {
     let LogName::Partition { topic, id } = name else { return Ok(0) };
-    let (id, key) = (BASE64.encode(id.topic.to_bytes()), LogKey::from_be_bytes(random_bytes()));
+    let id = BASE64.encode(id.topic.to_bytes());
+    let key = LogKey::from_be_bytes(random_bytes());
     let text = format!("version: 0\ntopic_id: {id}\ntopic: {topic}\nlog_key: {key:032x}\n");
     retrying(|| std::fs::write(dir.join(PARTITION), &text))?;
     Ok(key)

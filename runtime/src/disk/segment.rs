@@ -164,7 +164,8 @@ impl Segment {
         self.index.extend(within.map(|(base, at)| (*base, begin + at - from)));
         self.size += to - from;
         self.file.add_pending(begin, self.size, Source::Old(Arc::clone(&old.file), from));
-        let (begin, mut new) = (self.size, BytesMut::new());
+        let begin = self.size;
+        let mut new = BytesMut::new();
         for batch in batches {
             self.count(&BatchHeader::parse(batch).expect("the core should write valid batches"));
             new.extend_from_slice(batch);
@@ -177,12 +178,14 @@ impl Segment {
     pub fn find(&self, near: Offset, matches: impl Fn(&BatchHeader) -> bool) -> io::Result<u64> {
         let before = self.index.partition_point(|(base, _)| *base <= near);
         let mut position = self.index.get(before.saturating_sub(1)).map_or(0, |(_, at)| *at);
-        let (mut block, mut from) = (Bytes::new(), position);
+        let mut block = Bytes::new();
+        let mut from = position;
         while position < self.size {
             let within = length(position - from);
             if within + HEADER_BYTES > block.len() {
                 let to = self.size.min(position + to_u64(BLOCK));
-                (block, from) = (self.file.read(position, to)?, position);
+                block = self.file.read(position, to)?;
+                from = position;
                 continue;
             }
             let header = BatchHeader::parse_torn(&block[within..]).map_err(io::Error::other)?;

@@ -65,7 +65,8 @@ impl Directory {
     /// Copies the state that a crash at this moment would leave.
     fn copy(&self) -> Directory {
         loop {
-            let (copy, files) = (Directory::new(), self.files());
+            let copy = Directory::new();
+            let files = self.files();
             std::fs::create_dir_all(copy.log()).unwrap();
             std::fs::copy(self.0.join("format"), copy.0.join("format")).unwrap();
             let copied = files.keys().all(|path| {
@@ -151,9 +152,11 @@ impl Bench {
         assert_eq!(files.recover(&mailbox).unwrap(), Survived::default());
         let mut out = Effects::new();
         let log = Log::create(LOG, name(), config(), &mut out);
-        let (files, memory) = (Some(files), Memory::default());
+        let files = Some(files);
+        let memory = Memory::default();
         let producer = ProducerId(1);
-        let (sequence, committed) = (0, Offset::ZERO);
+        let sequence = 0;
+        let committed = Offset::ZERO;
         let loading = VecDeque::new();
         let mut bench = Bench {
             directory,
@@ -231,7 +234,8 @@ impl Bench {
 
     /// Returns the offset at the given tenth of the log.
     fn offset(&self, tenths: u8) -> Offset {
-        let (start, end) = (self.log.start_offset(), self.log.end_offset());
+        let start = self.log.start_offset();
+        let end = self.log.end_offset();
         start + (end - start) * i64::from(tenths) / 10
     }
 
@@ -246,7 +250,8 @@ impl Bench {
                 let to = self.offset(*tenths).max(self.committed);
                 self.log.truncate(to, &mut out);
                 // The producer's last batches are gone, so continue with a new producer.
-                (self.producer, self.sequence) = (ProducerId(self.producer.0 + 1), 0);
+                self.producer = ProducerId(self.producer.0 + 1);
+                self.sequence = 0;
             }
             Op::Trim(tenths) => {
                 self.committed = self.log.end_offset();
@@ -298,7 +303,8 @@ impl Bench {
         let list = |log: &Log| -> Vec<(Offset, u32)> {
             log.batches().map(|batch| (batch.base, batch.size)).collect()
         };
-        let (here, there) = (list(&found), list(&known));
+        let here = list(&found);
+        let there = list(&known);
         assert!(here.ends_with(&there), "{here:?} {there:?}");
         // Only whole segments are deleted, so trimmed batches can still affect epochs and
         // producers.

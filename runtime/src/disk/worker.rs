@@ -121,7 +121,9 @@ impl Worker {
                 self.saves.extend(file);
             }
             Job::RemoveCheckpoints(log) => self.checkpoints.remove(log),
-            Job::Sync(path) => drop(self.syncs.insert(path)),
+            Job::Sync(path) => {
+                self.syncs.insert(path);
+            }
             Job::Remove(path) => self.removals.push_back(path),
             Job::Load { log, from, stored } => {
                 let loaded = stored.map_or_else(|| Ok([].into()), |stored| load(log, &stored));
@@ -156,7 +158,8 @@ impl Worker {
     /// Completes the waiting flushes, syncs and checkpoints. Returns whether all checkpoints are
     /// durable.
     fn commit(&mut self) -> bool {
-        let (flushes, syncs) = (std::mem::take(&mut self.flushes), std::mem::take(&mut self.syncs));
+        let flushes = std::mem::take(&mut self.flushes);
+        let syncs = std::mem::take(&mut self.syncs);
         let count = syncs.len() + flushes.iter().map(|(.., dirty)| dirty.len()).sum::<usize>();
         // After a failure, the single syncs find out which logs are affected.
         let is_synced = count > MAX_SINGLE_SYNCS && sync_volume(&self.root);
@@ -170,7 +173,8 @@ impl Worker {
             Ok(()) => upto.map(|upto| Input::Flushed { log, upto }),
         };
         let flushed: Vec<Input> = flushes.into_iter().filter_map(flush).collect();
-        let (result, path) = (self.checkpoints.commit(), self.checkpoints.path.clone());
+        let result = self.checkpoints.commit();
+        let path = self.checkpoints.path.clone();
         let is_saved = self.succeeded(&path, result);
         for file in std::mem::take(&mut self.saves) {
             self.send(if is_saved { Input::Saved { file } } else { Input::LostFile { file } });

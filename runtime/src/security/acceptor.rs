@@ -228,7 +228,8 @@ impl Acceptor {
     ) -> AuthenticatedConnection {
         frames.limit = self.limits.request;
         frames.limits = self.limits.memory.is_some().then(|| Arc::clone(&self.limits));
-        let (listener, host) = (Arc::clone(&self.name), from.to_string().into());
+        let listener = Arc::clone(&self.name);
+        let host = from.to_string().into();
         let peer = Arc::new(Peer { principal, listener, host });
         AuthenticatedConnection { frames, write, peer, login }
     }

@@ -88,10 +88,12 @@ impl Connector {
         let missing = || SaslError::NoMechanism { protocol, setting: mechanism.to_string() };
         let mechanism = settings.get(mechanism).ok_or_else(missing)?.parse(Mechanism::read)?;
         let jaas = settings.jaas(mechanism)?.unwrap_or_default();
-        let (name, module) = (settings.jaas_name(mechanism), mechanism.module());
+        let name = settings.jaas_name(mechanism);
+        let module = mechanism.module();
         let missing = || SaslError::NoCredentials { protocol, name, module };
         let (user, password) = jaas.login().ok_or_else(missing)?;
-        let (user, password) = (user.to_owned(), password.to_owned());
+        let user = user.to_owned();
+        let password = password.to_owned();
         Ok(Connector { tls, login: Some(Identity { mechanism, user, password }) })
     }
 
@@ -201,7 +203,8 @@ impl Connectors {
             Connector::read(scope, listener.protocol, "sasl.mechanism.inter.broker.protocol")
         });
         let name = of_controllers(settings);
-        let (scope, protocol) = (settings.of(&name), controller_protocol(settings)?);
+        let scope = settings.of(&name);
+        let protocol = controller_protocol(settings)?;
         let connector = Connector::read(scope, protocol, "sasl.mechanism.controller.protocol")?;
         let to_brokers = to_brokers.transpose()?.unwrap_or_default();
         Ok(Connectors { to_brokers, to_controllers: Some((controllers, connector)) })

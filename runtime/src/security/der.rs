@@ -14,7 +14,8 @@ impl<'a> Iterator for Items<'a> {
     type Item = Item<'a>;
 
     fn next(&mut self) -> Option<Item<'a>> {
-        let (&tag, &first) = (self.0.first()?, self.0.get(1)?);
+        let &tag = self.0.first()?;
+        let &first = self.0.get(1)?;
         // In the long form, the first byte is the number of length bytes.
         let more = usize::from(first.saturating_sub(0x80));
         let digits = self.0.get(2..2 + more).filter(|_| more <= 4)?;
@@ -28,7 +29,8 @@ impl<'a> Iterator for Items<'a> {
 
 /// Formats an object ID in dotted notation.
 pub fn dotted(id: &[u8]) -> String {
-    let (mut numbers, mut number) = (Vec::new(), 0_u64);
+    let mut numbers = Vec::new();
+    let mut number = 0_u64;
     for byte in id {
         number = number << 7 | u64::from(byte & 0x7f);
         if byte & 0x80 == 0 {

@@ -30,7 +30,8 @@ type Cipher = fn(&[u8], &[u8], &[u8]) -> Option<Vec<u8>>;
 pub fn decrypt(encrypted: &[u8], password: &str) -> Result<Vec<u8>, TlsError> {
     let parts = || {
         let mut items = Items(Items(encrypted).next()?.content);
-        let (scheme, data) = (items.next()?, items.next()?);
+        let scheme = items.next()?;
+        let data = items.next()?;
         Some((derive(&scheme, password)?, data.content))
     };
     let ((cipher, key, iv), data) = parts().ok_or(TlsError::UnsupportedEncryption)?;
@@ -47,7 +48,8 @@ fn algorithm<'a>(identifier: &Item<'a>) -> Option<(String, &'a [u8])> {
 
 /// Reads the salt and the iteration count, with which the parameters of every scheme start.
 fn salt_and_count<'a>(parameters: &mut Items<'a>) -> Option<(&'a [u8], NonZeroU32)> {
-    let (salt, count) = (parameters.next()?.content, parameters.next()?.content);
+    let salt = parameters.next()?.content;
+    let count = parameters.next()?.content;
     let count =
         count.iter().try_fold(0_u32, |sum, byte| Some(sum.checked_mul(256)? + u32::from(*byte)));
     Some((salt, NonZeroU32::new(count?)?))
@@ -107,7 +109,8 @@ fn pkcs12(password: &str, salt: &[u8], count: NonZeroU32, purpose: u8, length: u
         bytes.iter().copied().cycle().take(bytes.len().next_multiple_of(SHA1_BLOCK)).collect()
     };
     let password: Vec<u8> = password.encode_utf16().chain([0]).flat_map(u16::to_be_bytes).collect();
-    let (mut input, mut derived) = ([fill(salt), fill(&password)].concat(), Vec::new());
+    let mut input = [fill(salt), fill(&password)].concat();
+    let mut derived = Vec::new();
     while derived.len() < length {
         let sha1 = |bytes: Vec<u8>| digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, &bytes);
         let first = [&[purpose; SHA1_BLOCK][..], &input].concat();

@@ -81,8 +81,8 @@ fn protocols(settings: &Settings) -> Result<BTreeMap<String, Protocol>, SettingE
         let (name, protocol) = parts.ok_or_else(|| {
             to_error(ListenerError::InvalidProtocolEntry { item: item.to_string() }.into())
         })?;
-        let (name, protocol) =
-            (name.trim().to_uppercase(), Protocol::read(protocol).map_err(to_error)?);
+        let name = name.trim().to_uppercase();
+        let protocol = Protocol::read(protocol).map_err(to_error)?;
         if all.insert(name.clone(), protocol).is_some_and(|other| other != protocol) {
             return Err(to_error(ListenerError::TwoProtocols { name }.into()));
         }
@@ -134,7 +134,8 @@ pub fn controller_protocol(settings: &Settings) -> Result<Protocol, SettingError
 
 /// Returns all listener names that the settings define. Fails if one has no security protocol.
 pub fn known_names(settings: &Settings) -> Result<BTreeSet<String>, SettingError> {
-    let (bound, advertised) = (entries(settings, LISTENERS)?, entries(settings, ADVERTISED)?);
+    let bound = entries(settings, LISTENERS)?;
+    let advertised = entries(settings, ADVERTISED)?;
     let mut names: BTreeSet<String> = bound.iter().map(|(name, _)| name.clone()).collect();
     if bound.is_empty() {
         names.insert(Protocol::Plaintext.name().to_owned());
@@ -169,7 +170,8 @@ pub fn addresses(
     setting: &str,
     role: Role,
 ) -> Result<Vec<(String, Endpoint)>, SettingError> {
-    let (controllers, mut all) = (controller_names(settings), entries(settings, setting)?);
+    let controllers = controller_names(settings);
+    let mut all = entries(settings, setting)?;
     all.retain(|(name, _)| controllers.contains(name) == (role == Role::Controller));
     Ok(all)
 }

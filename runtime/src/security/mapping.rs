@@ -35,7 +35,8 @@ impl Default for Mapping {
 impl Mapping {
     pub fn read(text: &str) -> Result<Mapping, SettingError> {
         let one = Regex::new(RULE).expect("the regex should be valid");
-        let (mut rules, mut rest) = (Vec::new(), text.trim());
+        let mut rules = Vec::new();
+        let mut rest = text.trim();
         while !rest.is_empty() {
             let found = one
                 .captures(rest)
@@ -83,7 +84,8 @@ fn rule(found: &Captures<'_>) -> Result<Rule, SettingError> {
 
 /// Replaces `$1` to `$9` with the captured groups. A reference to a missing group is kept as is.
 fn expanded(by: &str, groups: &Captures<'_>) -> String {
-    let (mut out, mut rest) = (String::new(), by);
+    let mut out = String::new();
+    let mut rest = by;
     while let Some((before, behind)) = rest.split_once('$') {
         out += before;
         let digit = behind.chars().next().and_then(|digit| digit.to_digit(10));

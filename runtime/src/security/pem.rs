@@ -72,7 +72,8 @@ impl Store {
         let text = String::from_utf8_lossy(&self.text);
         let blocks = text.split("-----BEGIN").skip(1).filter_map(|block| block.split_once("-----"));
         let decode = |(label, rest): (&str, &str)| {
-            let (label, body) = (label.trim(), rest.split("-----END").next().unwrap_or_default());
+            let label = label.trim();
+            let body = rest.split("-----END").next().unwrap_or_default();
             if body.contains("Proc-Type") {
                 return Err(self.error(TlsError::TraditionalEncryption));
             }
@@ -148,7 +149,8 @@ pub fn trusted(settings: &Scope<'_>) -> Result<Option<TrustStore>, SettingError>
     let Some(store) = store(settings, "ssl.truststore.location", &inline, convert)? else {
         return Ok(None);
     };
-    let (mut roots, trusted) = (RootCertStore::empty(), store.certificates()?);
+    let mut roots = RootCertStore::empty();
+    let trusted = store.certificates()?;
     for certificate in &trusted {
         roots
             .add(certificate.clone())

@@ -317,7 +317,8 @@ mod tests {
     fn login() -> Login {
         let text = format!("{} required user_ann=\"right\";", Mechanism::Plain.module());
         let users = Jaas::read(&text, Mechanism::Plain).unwrap_or_else(|reason| panic!("{reason}"));
-        let (mechanisms, lifetime) = (Mechanism::ALL.into(), Some(Duration::from_secs(60)));
+        let mechanisms = Mechanism::ALL.into();
+        let lifetime = Some(Duration::from_secs(60));
         Login::new(
             Arc::new(Rules { mechanisms, users, lifetime }),
             ServerContext::new(Role::Broker),
@@ -392,7 +393,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_unknown_mechanism_gets_the_list_of_enabled_ones() {
-        let (mut login, node) = (login(), node());
+        let mut login = login();
+        let node = node();
         let challenge =
             encode_handshake_request("client", "GSSAPI").expect("the request should fit");
         let others = decode_handshake_response(exchange(&mut login, &node, challenge).await)

@@ -38,7 +38,8 @@ pub fn subject(certificate: &[u8]) -> Option<String> {
 
 fn attribute(bytes: &[u8]) -> Option<String> {
     let mut items = Items(bytes);
-    let (id, value) = (items.next()?.content, items.next()?);
+    let id = items.next()?.content;
+    let value = items.next()?;
     let name = NAMED.iter().find(|(known, _)| *known == id).map(|(_, name)| *name);
     let text = std::str::from_utf8(value.content).ok().filter(|_| TEXTS.contains(&value.tag));
     if let (Some(name), Some(text)) = (name, text) {
@@ -53,7 +54,8 @@ fn attribute(bytes: &[u8]) -> Option<String> {
 }
 
 fn escaped(text: &str) -> String {
-    let (inner, last) = (text.trim_start_matches(' '), text.trim_end_matches(' ').len());
+    let inner = text.trim_start_matches(' ');
+    let last = text.trim_end_matches(' ').len();
     let first = text.len() - inner.len();
     let mut out = String::new();
     for (at, letter) in text.char_indices() {

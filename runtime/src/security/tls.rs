@@ -99,7 +99,8 @@ pub enum ClientAuth {
 
 /// Builds the TLS acceptor of a listener.
 pub fn acceptor(settings: &Scope<'_>, clients: ClientAuth) -> Result<TlsAcceptor, SettingError> {
-    let (listener, provider) = (settings.listener, provider(settings)?);
+    let listener = settings.listener;
+    let provider = provider(settings)?;
     let key_store = pem::key_store(settings)?
         .ok_or_else(|| TlsError::NoKeyStore { listener: listener.to_string() })?;
     let key_store = certified(key_store, &provider)?;

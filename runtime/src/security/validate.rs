@@ -38,7 +38,8 @@ pub fn validate(settings: &Settings, role: Role) -> Result<(), SettingError> {
     // A controller may be given the brokers' settings without their listeners.
     let knows_all = role == Role::Broker || settings.get("listeners").is_some();
     for (name, given) in settings.iter() {
-        let (setting, value) = (base_name(name), &*given.value);
+        let setting = base_name(name);
+        let value = &*given.value;
         if let Some(listener) =
             listener_of(name).filter(|listener| knows_all && !names.contains(listener))
         {
@@ -75,7 +76,8 @@ pub fn warn_about_unused(settings: &Settings, open: &[Listener]) {
         open.iter().map(|listener| (&*listener.name, listener.protocol)).collect();
     used.extend(listeners::controller_protocol(settings).map(|protocol| (&*controllers, protocol)));
     for (name, given) in settings.iter() {
-        let (setting, listener) = (base_name(name), listener_of(name));
+        let setting = base_name(name);
+        let listener = listener_of(name);
         let mut protocols = used
             .iter()
             .filter(|(known, _)| listener.as_ref().is_none_or(|listener| listener == known));

@@ -21,7 +21,8 @@ pub fn until<T: Send>(
     attempt: impl Fn(usize) -> T + Sync,
     ends: impl Fn(&T) -> bool + Sync,
 ) -> Vec<T> {
-    let (next, end) = (AtomicUsize::new(0), AtomicUsize::new(count));
+    let next = AtomicUsize::new(0);
+    let end = AtomicUsize::new(count);
     let results = Mutex::new(BTreeMap::new());
     let work = || {
         loop {

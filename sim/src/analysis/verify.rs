@@ -283,7 +283,8 @@ impl<'a> Search<'a> {
             result.as_ref().is_none_or(|(with, ..)| stops && with.fails)
         });
         self.was_canceled |= results.iter().any(Option::is_none);
-        let (mut tally, mut failed) = (Tally::default(), None);
+        let mut tally = Tally::default();
+        let mut failed = None;
         for (with, without, report) in results.into_iter().flatten() {
             self.baseline.insert(report.seed, without);
             if report.seed != self.experiment.seed {

@@ -74,7 +74,9 @@ fn bugs() -> Vec<Case> {
 impl Case {
     /// Runs the scenarios in turn with increasing seeds: as a sweep does, or without aiming.
     fn search(&self, aims: bool) -> Search {
-        let (mut events, mut runs, mut failures) = (0, 0, 0);
+        let mut events = 0;
+        let mut runs = 0;
+        let mut failures = 0;
         let measure = Measure::of(self.name, || {
             let all = (0..).flat_map(|seed| self.scenarios.iter().map(move |it| (seed, it)));
             for (seed, scenario) in all {
@@ -100,7 +102,8 @@ pub(super) fn run(
     print: &mut impl FnMut(&Measure) -> io::Result<()>,
 ) -> io::Result<Measure> {
     let cases = if name == BUGS { bugs() } else { settings() };
-    let (mut results, mut printed) = (Vec::new(), Ok(()));
+    let mut results = Vec::new();
+    let mut printed = Ok(());
     let total = Measure::of(&format!("{name}/median"), || {
         printed = cases.iter().try_for_each(|case| {
             let mut searches = Vec::new();
@@ -147,7 +150,9 @@ pub(super) fn line(measure: &Measure) -> Option<String> {
     let mut text = format!("{:56}", measure.workload);
     for side in MODES {
         let value = |key| measure.more.get(&format!("{side}_{key}"))?.as_f64();
-        let (seconds, failed, of) = (value("cpu_s")?, value("failed")?, value("of")?);
+        let seconds = value("cpu_s")?;
+        let failed = value("failed")?;
+        let of = value("of")?;
         let bound = if failed > 0.0 { ' ' } else { '>' };
         text += &format!("  {side} {bound}{seconds:5.2} s cpu ({failed:2} of {of:3} failed)");
     }

@@ -40,9 +40,11 @@ impl Measure {
     )]
     pub(super) fn of(workload: &str, run: impl FnOnce() -> u64) -> Self {
         reset_peak();
-        let (cpu, wall) = (cpu_seconds(), std::time::Instant::now());
+        let cpu = cpu_seconds();
+        let wall = std::time::Instant::now();
         let events = run();
-        let (wall_s, cpu_s) = (wall.elapsed().as_secs_f64(), cpu_seconds() - cpu);
+        let wall_s = wall.elapsed().as_secs_f64();
+        let cpu_s = cpu_seconds() - cpu;
         let cpu_s = if cpu_s > 0.0 { cpu_s } else { wall_s };
         let count = float(events);
         Measure {
@@ -121,7 +123,8 @@ pub(super) fn rounded(value: f64) -> f64 {
 
 /// Converts a count to a float. The result is exact below 2^53.
 pub(super) fn float(count: u64) -> f64 {
-    let (high, low) = (count >> 32, count & u64::from(u32::MAX));
+    let high = count >> 32;
+    let low = count & u64::from(u32::MAX);
     let part = |part: u64| f64::from(u32::try_from(part).expect("32 bits"));
     part(high) * 4_294_967_296.0 + part(low)
 }

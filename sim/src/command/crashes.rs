@@ -158,7 +158,8 @@ fn describe(run: &Run, crashed: &Crashed) -> String {
         _ => "creates a log".into(),
     };
     let verb = if crashed.has_lost_power { "loses power" } else { "crashes" };
-    let (process, at) = (run.world.name(crashed.process), print::seconds(run.simulated_ms()));
+    let process = run.world.name(crashed.process);
+    let at = print::seconds(run.simulated_ms());
     format!("at {at} {process} {verb} before it {write}")
 }
 
@@ -180,7 +181,8 @@ impl Tally {
             };
             let CrashPoint { write, image } = point;
             let arguments = report.run_arguments().unwrap_or_default();
-            let (end, lasts) = (write + 1, print_duration(args.lasts));
+            let end = write + 1;
+            let lasts = print_duration(args.lasts);
             let timeline: String =
                 timeline.iter().map(|line| format!("  {}\n", line.print())).collect();
             let first = format!(

@@ -26,7 +26,8 @@ pub fn command(args: &ForkArgs) -> Result<u8, CommandError> {
     if let Some(time) = args.lasts {
         run.heal_within(time);
     }
-    let (event, time) = (run.world.events(), print::seconds(run.simulated_ms()));
+    let event = run.world.events();
+    let time = print::seconds(run.simulated_ms());
     catch_ctrl_c();
     let threads = args.jobs.map_or_else(parallel::cores, usize::from);
     let bar = bar(args.branches.end - args.branches.first, "{bar:40} {pos}/{len} {eta}");

@@ -36,7 +36,8 @@ pub fn command(args: &ReplayArgs) -> Result<u8, RecordingError> {
     }
     let unreadable = |source| RecordingError::Unreadable { file: file.clone(), source };
     let mut replay = Replay::open(&args.recording).map_err(unreadable)?;
-    let (mut verdict, mut starts) = (Verdict::Held, Vec::new());
+    let mut verdict = Verdict::Held;
+    let mut starts = Vec::new();
     while let Some(incarnation) = replay_incarnation(&mut replay, args).map_err(unreadable)? {
         if args.json {
             starts.push(incarnation.json());
@@ -204,7 +205,8 @@ mod tests {
             .expect("the recording has a start")
             .clone();
         start.survived = disk;
-        let (mut file, mut writer) = (HEAD.to_vec(), Writer::default());
+        let mut file = HEAD.to_vec();
+        let mut writer = Writer::default();
         writer.start(&start);
         writer.step(Now::default(), &None, Some(&[Effect::Halt]));
         let written = writer.end(|block| {

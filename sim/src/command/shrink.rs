@@ -71,7 +71,8 @@ fn describe(small: &Shrunk, whole: Size, changes: &Changes) -> String {
         text.push('\n');
         text.extend(script.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n"));
     } else {
-        let (max, of) = (small.repro_count, VALIDATION_SEEDS.count());
+        let max = small.repro_count;
+        let of = VALIDATION_SEEDS.count();
         let _ = writeln!(
             text,
             "no script reproduces this with most seeds (best: {max} of {of}), so the result is \

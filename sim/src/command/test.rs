@@ -109,7 +109,8 @@ fn report(name: &str, mut outcome: Outcome, has_page: bool) -> CommandReport {
 /// Shows the progress of some work on stderr.
 pub fn with_console<T>(verbose: bool, work: impl FnOnce(&Console<'_>) -> T) -> T {
     progress::catch_ctrl_c_and_termination();
-    let (bar, next) = (progress::bar(0, "{elapsed:>4} {wide_msg}"), Cell::new(PROGRESS_INTERVAL));
+    let bar = progress::bar(0, "{elapsed:>4} {wide_msg}");
+    let next = Cell::new(PROGRESS_INTERVAL);
     let show = |activity: &str| {
         let seconds = bar.elapsed().as_secs();
         if !bar.is_hidden() {

@@ -39,14 +39,16 @@ pub fn describe(
     let (_, whole) = record_extended(scenario, text, report.seed);
     let mut effort = Effort::new(None, time);
     effort.threshold = 1;
-    let (shrinks, lines) = (!time.is_zero(), LINES - FOOTER_LINES);
+    let shrinks = !time.is_zero();
+    let lines = LINES - FOOTER_LINES;
     let options =
         Options { effort, shrinks, has_page: true, fixes: None, lines, budget_option: "SHRINK" };
     let explained = explain(&whole, &options)?;
     let failure = Failure::of(report).expect("a failed run has a finding");
     let scenario = explained.script.clone();
     let scenario = scenario.map_or_else(|| pinned(&whole, &failure, &options.effort), Ok)?;
-    let (mut text, rerun) = (explained.print(), rerun_command(report.seed));
+    let mut text = explained.print();
+    let rerun = rerun_command(report.seed);
     for (label, extension, content) in
         [("page", "html", page(&explained, &rerun)), ("scenario", "toml", scenario)]
     {

@@ -147,7 +147,8 @@ impl Processor for FnProcessor {
 }
 
 fn copied(record: &ConsumedRecord) -> SendRecord {
-    let (key, value) = (record.key.clone(), record.value.clone());
+    let key = record.key.clone();
+    let value = record.value.clone();
     let record = keyed(key.unwrap_or_default(), value.unwrap_or_default());
     SendRecord { topic: "out".into(), ..record }
 }

@@ -77,7 +77,8 @@ impl Caller<'_> {
         let missing = needs.whole.iter().flatten().find(|(right, name)| !self.may(*right, name));
         let ((kind, _), _) = missing?;
         // KIP-679: write permission on any topic also allows requesting a producer id.
-        let (acls, write) = (&self.image.acls, Operation::Write);
+        let acls = &self.image.acls;
+        let write = Operation::Write;
         let may_write =
             || self.authorizer.allows_somewhere(acls, self.peer, write, ResourceType::Topic);
         let is_idempotent = matches!(request, Request::InitProducerId(init_producer_id)
@@ -178,7 +179,8 @@ impl Access {
         let mut part = Arc::clone(request);
         let mut divided: Vec<(Response, bool)> = Vec::new();
         for right in needs.each {
-            let (resource_type, error) = (right.0, error_of(right.0));
+            let resource_type = right.0;
+            let error = error_of(right.0);
             let may = |kind, name: &str| kind != resource_type || caller.may(*right, name);
             divided.extend(caller.divide(&mut part, error, may));
         }
@@ -227,7 +229,8 @@ impl Access {
                 }
                 *response = Arc::new(partial.refused.into_iter().fold(reply, parts::joined));
             } else if let Effect::Served { to, correlation } = effect {
-                let (conn, client) = (*to, (*to, *correlation));
+                let conn = *to;
+                let client = (*to, *correlation);
                 if take(&mut self.partial, client)
                     .is_some_and(|partial| !partial.refused.is_empty())
                 {

@@ -114,8 +114,8 @@ fn settings(resource: &ConfigResource, keep: Keep<'_>) -> bool {
 /// this API lists no partitions.
 pub(super) fn offset_delete_error(request: &OffsetDeleteRequest, error: ErrorCode) -> Response {
     let partitions = request.partitions.iter().map(|(topic, at)| (topic.clone(), *at, error));
-    let (error, partitions) = (ErrorCode::None, partitions.collect());
-    Response::OffsetDelete(OffsetDeleteResponse { error, partitions })
+    let partitions = partitions.collect();
+    Response::OffsetDelete(OffsetDeleteResponse { error: ErrorCode::None, partitions })
 }
 
 /// Merges the errors for denied resources into a response.

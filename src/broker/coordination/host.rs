@@ -116,7 +116,8 @@ impl<C: Coordinator> Host<C> {
         }
         self.unload(ctx, id, leads, out);
         if leads {
-            let (next, end) = (replica.log().start_offset(), replica.log().end_offset());
+            let next = replica.log().start_offset();
+            let end = replica.log().end_offset();
             let coordinator = C::new(id.partition);
             let stage = LoadStage::Loading { next, end };
             self.shards.insert(id, Hosted { epoch, stage, coordinator });

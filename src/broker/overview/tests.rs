@@ -67,8 +67,12 @@ fn page_has_a_result_for_each_requested_topic() {
 fn topics_are_always_listed_and_groups_only_with_settings() {
     let mut image = image(&[("a", 1)]);
     let resource = ConfigResource::Group("g".into());
-    let (name, value) = ("consumer.session.timeout.ms".into(), Some("50000".into()));
-    let set = MetadataRecord::Config { resource: resource.clone(), name, value };
+    let value = Some("50000".into());
+    let set = MetadataRecord::Config {
+        resource: resource.clone(),
+        name: "consumer.session.timeout.ms".into(),
+        value,
+    };
     image.apply(&set, Offset(3));
     let list = |kinds: &[i8]| {
         config_resources(&image, &ListConfigResourcesRequest { kinds: kinds.to_vec() })

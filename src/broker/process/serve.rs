@@ -43,7 +43,8 @@ impl Broker {
                 }
             }
         }
-        let (request, part) = (active.as_ref().unwrap_or(request), &mut None);
+        let request = active.as_ref().unwrap_or(request);
+        let part = &mut None;
         let request = match self.access.check(&self.node, client, request) {
             Verdict::Serve => request,
             Verdict::ServePart(served) => part.insert(served),
@@ -80,7 +81,8 @@ impl Broker {
             }
             Request::Metadata(request) => self.serve_metadata(now, client, request, out),
             Request::DescribeCluster(request) => {
-                let (server, listener) = (&node.setup.server, self.access.listener(client.0));
+                let server = &node.setup.server;
+                let listener = self.access.listener(client.0);
                 let response =
                     metadata_api::describe_cluster(server, node.image(), request, listener);
                 respond(client, Response::DescribeCluster(response), out);
@@ -162,8 +164,10 @@ impl Broker {
         request: &MetadataRequest,
         out: &mut Effects,
     ) {
-        let (node, config) = (&self.node, &self.node.setup.broker);
-        let (server, listener) = (&node.setup.server, self.access.listener(client.0));
+        let node = &self.node;
+        let config = &self.node.setup.broker;
+        let server = &node.setup.server;
+        let listener = self.access.listener(client.0);
         let (response, unknown) = metadata_api::metadata(server, node.image(), request, listener);
         let create = request.allow_auto_topic_creation && config.auto_create_topics;
         if create && !unknown.is_empty() {

@@ -109,7 +109,8 @@ impl Broker {
             return out.push(Effect::Halt);
         }
         let metadata = &mut self.node.metadata;
-        let (node, epoch) = (self.node.setup.server.node, self.node.lifecycle.epoch());
+        let node = self.node.setup.server.node;
+        let epoch = self.node.lifecycle.epoch();
         if !self.node.lifecycle.is_registered() || !metadata.knows(node, epoch) {
             return;
         }

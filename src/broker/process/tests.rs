@@ -99,7 +99,9 @@ fn a_fetch_completes_at_max_bytes_even_if_min_bytes_is_higher() {
     };
     // The limit ends inside the second batch.
     let Request::Fetch(mut large) = fetch(FOLLOWER, 0, 0) else { panic!("expected a fetch") };
-    (large.min_bytes, large.max_bytes, large.partitions[0].max_bytes) = (10_000, 100, 100);
+    large.min_bytes = 10_000;
+    large.max_bytes = 100;
+    large.partitions[0].max_bytes = 100;
     assert_eq!(responses(&mut broker, 1, Request::Fetch(large.clone())), 0);
     assert_eq!(responses(&mut broker, 2, produce(Acks::All, "t")), 0);
     assert_eq!(responses(&mut broker, 3, produce(Acks::All, "t")), 1);
@@ -307,7 +309,8 @@ fn a_checkpoint_that_covers_revived_batches_is_replaced_at_once() {
             (FileKey::HighWatermarks, checkpoint(1)),
             (FileKey::LeaderEpochs(LogId(4)), epochs.encode()),
         ];
-        let (found, mut out) = (Survived { files, ..disk_state(TOPIC) }, Effects::new());
+        let found = Survived { files, ..disk_state(TOPIC) };
+        let mut out = Effects::new();
         let mut broker = Broker::start(&setup(1), [1; 32], now(), found, &mut out);
         register(&mut broker);
         publish(&mut broker, image_with(2, 1, BOTH), &mut out);
@@ -370,7 +373,8 @@ fn a_failed_disk_stops_the_broker() {
 #[test]
 fn broker_halts_when_another_incarnation_registers_with_its_id() {
     for (epoch, stops) in [(0, false), (1, false), (2, true)] {
-        let (mut broker, mut next) = (broker(image()), image());
+        let mut broker = broker(image());
+        let mut next = image();
         next.brokers.get_mut(&NodeId(1)).unwrap().epoch = BrokerEpoch(epoch);
         let mut out = Effects::new();
         publish(&mut broker, next, &mut out);
@@ -404,7 +408,8 @@ fn leave(broker: &mut Broker) {
 
 #[test]
 fn coordinators_stop_before_the_last_flush() {
-    let (mut image, name) = (image_with(1, 0, &[NodeId(1)]), "__consumer_offsets");
+    let mut image = image_with(1, 0, &[NodeId(1)]);
+    let name = "__consumer_offsets";
     image.topics.get_mut(&TOPIC).expect("the topic exists").name = name.into();
     image.names.clear();
     image.names.insert(name.into(), TOPIC);

@@ -382,7 +382,8 @@ impl Admin {
     /// Copies a partition's leader from another client's metadata, if it is newer. This avoids a
     /// Metadata request, which might go to the old leader and time out.
     pub(crate) fn follow(&mut self, other: &Metadata, topic: &TopicName, partition: i32) {
-        let (metadata, seen) = (&mut self.network.metadata, other.epoch(topic, partition));
+        let metadata = &mut self.network.metadata;
+        let seen = other.epoch(topic, partition);
         if let Some(leader) = other.leader(topic, partition)
             && metadata.epoch(topic, partition).topic == seen.topic
         {

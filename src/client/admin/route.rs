@@ -125,7 +125,8 @@ pub(super) fn split(response: &Response) -> Vec<(ErrorCode, Response)> {
     } else if let Response::WriteTxnMarkers(response) = response {
         let written = response.markers.iter().flat_map(|marker| {
             marker.partitions.iter().map(|partition| {
-                let (producer_id, partitions) = (marker.producer_id, [partition.clone()].into());
+                let producer_id = marker.producer_id;
+                let partitions = [partition.clone()].into();
                 let markers = [WrittenMarker { producer_id, partitions }].into();
                 (partition.2, Response::WriteTxnMarkers(WriteTxnMarkersResponse { markers }))
             })

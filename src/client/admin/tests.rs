@@ -81,7 +81,8 @@ fn partition_request_is_split_by_leader_and_merged() {
     let isolation = Isolation::ReadUncommitted;
     script.call(1, Op::Admin(Request::ListOffsets(ListOffsetsRequest { isolation, partitions })));
     script.pass(secs(1));
-    let (first, second) = (script.take_request(), script.take_request());
+    let first = script.take_request();
+    let second = script.take_request();
     assert_eq!((first.node, second.node), (1, 2));
     let Request::ListOffsets(fenced) = &*second.request else { panic!("{second:?}") };
     assert_eq!(fenced.partitions[0].current_leader_epoch, LeaderEpoch(1));
@@ -106,8 +107,9 @@ fn partition_request_is_split_by_leader_and_merged() {
 fn coordinates(script: &mut Script<Admin>, node: i32) {
     let sent = script.take_request();
     assert!(matches!(&*sent.request, Request::FindCoordinator(_)), "{sent:?}");
-    let (error, endpoint) = (ErrorCode::None, Some(endpoint(node)));
-    let found = FoundCoordinator { key: "g".into(), error, node: NodeId(node), endpoint };
+    let endpoint = Some(endpoint(node));
+    let found =
+        FoundCoordinator { key: "g".into(), error: ErrorCode::None, node: NodeId(node), endpoint };
     let coordinators = [found].into();
     script.respond(&sent, Response::FindCoordinator(FindCoordinatorResponse { coordinators }));
 }
@@ -136,8 +138,10 @@ fn delete_groups_follows_the_coordinator() {
 #[test]
 fn groups_are_listed_by_all_brokers() {
     let mut script = admin(&[(1, 1)]);
-    let (states, types) = (Vec::new(), Vec::new());
-    script.call(1, Op::Admin(Request::ListGroups(ListGroupsRequest { states, types })));
+    script.call(
+        1,
+        Op::Admin(Request::ListGroups(ListGroupsRequest { states: Vec::new(), types: Vec::new() })),
+    );
     let listed = |error, names: &[&str]| {
         let group = |name: &&str| ListedGroup {
             group: (*name).into(),
@@ -148,7 +152,8 @@ fn groups_are_listed_by_all_brokers() {
         let groups = names.iter().map(group).collect();
         Response::ListGroups(ListGroupsResponse { error, groups })
     };
-    let (first, second) = (script.take_request(), script.take_request());
+    let first = script.take_request();
+    let second = script.take_request();
     assert_eq!((first.node, second.node), (1, 2));
     script.respond(&first, listed(ErrorCode::CoordinatorLoadInProgress, &[]));
     script.respond(&second, listed(ErrorCode::None, &["b"]));

@@ -77,7 +77,8 @@ mod tests {
     fn epoch_is_taken_only_from_a_leader_that_has_the_records() {
         let mut written = ChangelogWrites::default();
         for (partition, offset) in [(0, 7), (1, 32), (1, 31)] {
-            let (offset, timestamp) = (Offset(offset), Timestamp(0));
+            let offset = Offset(offset);
+            let timestamp = Timestamp(0);
             written.add(&Outcome::Sent { partition, offset, timestamp });
         }
         let whole = [(1, 33, 3), (0, 8, 0)];

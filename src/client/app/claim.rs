@@ -185,7 +185,8 @@ impl<P: Processor> Engine<P> {
     /// Returns the offsets to commit in step 2. The result is empty if this process has lost all of
     /// the partitions.
     pub(super) fn claimed_positions(&mut self, now: Instant) -> Vec<Reached> {
-        let (first, partitions) = (self.commits_first(), &self.partitions);
+        let first = self.commits_first();
+        let partitions = &self.partitions;
         let position_of = |state: &PartitionState| {
             let reached: Option<Offset> = if first { state.committed } else { state.done };
             reached.or(state.start)

@@ -232,8 +232,10 @@ impl Clients {
     /// Stores the changelog's leader epochs in the metadata of offsets that are about to be
     /// committed.
     fn add_changelog_epochs(&mut self, positions: &mut [Position]) {
-        let (Some(changelog), Some(topic)) = (&mut self.changelog, self.setup.changelog.clone())
-        else {
+        let Some(changelog) = &mut self.changelog else {
+            return;
+        };
+        let Some(topic) = self.setup.changelog.clone() else {
             return;
         };
         for position in positions {

@@ -193,7 +193,8 @@ impl<P: Processor> Engine<P> {
 
     /// Drops the records that will be polled again. Late outcomes for them are ignored.
     pub(super) fn forget_uncommitted(&mut self) {
-        let (first, changelog) = (self.commits_first(), self.has_changelog());
+        let first = self.commits_first();
+        let changelog = self.has_changelog();
         for state in self.partitions.values_mut() {
             if first {
                 let committed = state.committed;
@@ -221,7 +222,8 @@ impl<P: Processor> Engine<P> {
             self.commit.rewind = Rewind::Needed { not_before: now };
             return self.wake_at(now);
         }
-        let (mut pending, transactional) = (0, self.is_transactional());
+        let mut pending = 0;
+        let transactional = self.is_transactional();
         for found in positions.iter() {
             let partition = (found.topic.clone(), found.partition);
             let Some(state) = self.partitions.get_mut(&partition) else { continue };

@@ -295,7 +295,8 @@ impl<P: Processor> Engine<P> {
     /// Checks internal invariants.
     pub fn check(&self) {
         let order = self.order();
-        let (mut held, mut busy) = (0, 0);
+        let mut held = 0;
+        let mut busy = 0;
         for state in self.partitions.values() {
             state.check();
             assert!(

@@ -58,13 +58,15 @@ impl Journal {
 
     /// Records the commands and notes that `cause` added to the turn.
     pub fn write(&mut self, cause: Option<Cause>, turn: &TurnOutput) {
-        let (Some(cause), Some(entries)) = (cause, &mut self.entries) else { return };
+        let Some(cause) = cause else { return };
+        let Some(entries) = &mut self.entries else { return };
         let (commands, notes) = self.written;
         self.written = match cause {
             Cause::Outcome(..) => (turn.commands.len(), turn.notes.len()),
             Cause::Work { .. } => (0, 0),
         };
-        let (commands, notes) = (turn.commands[commands..].to_vec(), turn.notes[notes..].to_vec());
+        let commands = turn.commands[commands..].to_vec();
+        let notes = turn.notes[notes..].to_vec();
         entries.push(Entry { cause, asks: commands, notes });
     }
 }

@@ -101,7 +101,8 @@ impl<P: Processor> Engine<P> {
         match outcome {
             Outcome::Polled(records) => self.take_records(now, records),
             Outcome::Rebalanced(change) => {
-                let (group, change) = (Arc::clone(&self.setup.group), Arc::clone(change));
+                let group = Arc::clone(&self.setup.group);
+                let change = Arc::clone(change);
                 self.rebalanced(&change);
                 turn.notes.push(ApplicationNote::Rebalanced { group, change });
             }
@@ -187,7 +188,8 @@ impl<P: Processor> Engine<P> {
     /// Releases the revoked partitions once their started records are finished and committed.
     pub(super) fn give_up(&mut self, now: Instant, turn: &mut TurnOutput) {
         let Some(revoked) = self.membership.revoked.take() else { return };
-        let (transactional, first) = (self.is_transactional(), self.commits_first());
+        let transactional = self.is_transactional();
+        let first = self.commits_first();
         let mut ready = if transactional {
             self.transaction.is_between()
         } else {

@@ -131,8 +131,16 @@ impl<P: Processor> App<P> {
         let copartitioned = setup.changelog.is_none() || setup.inputs.len() == 1;
         assert!(copartitioned, "a changelog requires exactly one input topic");
         let engine = Engine::new(setup, processor, engine_rng);
-        let (journal, wake) = (Journal::default(), Some(now.mono));
-        App { rng, clients, engine, journal, closing: None, closed: false, wake }
+        let wake = Some(now.mono);
+        App {
+            rng,
+            clients,
+            engine,
+            journal: Journal::default(),
+            closing: None,
+            closed: false,
+            wake,
+        }
     }
 
     /// Enables the [journal](Self::journal).

@@ -134,8 +134,12 @@ impl PartitionState {
             self.undo.pop_if(|(offset, _, _)| committed.is_none_or(|at| *offset >= at))
         {
             match before {
-                Some(value) => drop(self.local.insert(key, value)),
-                None => drop(self.local.remove(&key)),
+                Some(value) => {
+                    self.local.insert(key, value);
+                }
+                None => {
+                    self.local.remove(&key);
+                }
             }
         }
         self.undo.clear();

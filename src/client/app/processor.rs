@@ -233,8 +233,12 @@ impl Context<'_> {
             actions.emitted.clear();
             for (key, before) in actions.changed.drain(..).rev() {
                 match before {
-                    Some(value) => drop(state.insert(key, value)),
-                    None => drop(state.remove(&key)),
+                    Some(value) => {
+                        state.insert(key, value);
+                    }
+                    None => {
+                        state.remove(&key);
+                    }
                 }
             }
         }

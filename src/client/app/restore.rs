@@ -89,8 +89,11 @@ pub(super) fn list_ends(changelog: &TopicName, partitions: impl Iterator<Item = 
         current_leader_epoch: LeaderEpoch::NONE,
         spec: OffsetSpec::Latest,
     };
-    let (isolation, partitions) = (Isolation::ReadUncommitted, partitions.map(query).collect());
-    Op::Admin(Request::ListOffsets(ListOffsetsRequest { isolation, partitions }))
+    let partitions = partitions.map(query).collect();
+    Op::Admin(Request::ListOffsets(ListOffsetsRequest {
+        isolation: Isolation::ReadUncommitted,
+        partitions,
+    }))
 }
 
 /// Returns the end offsets that were listed without an error.
@@ -151,7 +154,8 @@ impl<P: Processor> Engine<P> {
         let mut targets = Vec::new();
         for (partition, state) in self.partitions.iter_mut().filter(|(_, state)| !state.restored) {
             state.local.clear();
-            let (partition, ownership) = (partition.clone(), state.ownership);
+            let partition = partition.clone();
+            let ownership = state.ownership;
             targets.push(Target { partition, ownership, end: Offset::MAX, reached: None });
         }
         let partitions = targets.iter().map(|target| target.partition.clone()).collect();
@@ -239,8 +243,12 @@ impl<P: Processor> Engine<P> {
                 continue;
             };
             match &record.value {
-                Some(value) => drop(state.local.insert(key.clone(), value.clone())),
-                None => drop(state.local.remove(key)),
+                Some(value) => {
+                    state.local.insert(key.clone(), value.clone());
+                }
+                None => {
+                    state.local.remove(key);
+                }
             }
         }
     }

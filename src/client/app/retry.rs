@@ -40,7 +40,8 @@ pub struct Schedule {
 
 impl Default for Schedule {
     fn default() -> Self {
-        let (first, longest) = (Duration::from_millis(100), Duration::from_secs(5));
+        let first = Duration::from_millis(100);
+        let longest = Duration::from_secs(5);
         Schedule { retries: 3, first, longest }
     }
 }
@@ -234,7 +235,8 @@ mod tests {
 
     #[test]
     fn sender_headers_are_kept_on_every_route() {
-        let (name, output) = ("mail".into(), "handled".into());
+        let name = "mail".into();
+        let output = "handled".into();
         let schedule = Schedule::default();
         let pipeline = Retry { name, output, format: Format::json(), schedule };
         let header = |name: &str, value: &str| -> (Arc<str>, Option<Bytes>) {
@@ -296,10 +298,12 @@ mod tests {
         let schedule = Schedule::default();
         let defaults = [100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000, 5_000];
         assert_eq!((schedule.retries, millis(schedule)), (3, defaults));
-        let (first, longest) = (Duration::from_secs(2), Duration::from_secs(3));
+        let first = Duration::from_secs(2);
+        let longest = Duration::from_secs(3);
         let short = [2_000, 3_000, 3_000, 3_000, 3_000, 3_000, 3_000, 3_000, 3_000];
         assert_eq!(millis(Schedule { first, longest, ..schedule }), short);
-        let (first, longest) = (Duration::from_millis(1), Duration::MAX);
+        let first = Duration::from_millis(1);
+        let longest = Duration::MAX;
         assert_eq!(Schedule { first, longest, ..schedule }.backoff(20).as_millis(), 1 << 20);
     }
 
@@ -307,8 +311,13 @@ mod tests {
     fn each_retry_has_a_separate_topic() {
         let inputs = |retries| {
             let schedule = Schedule { retries, ..Schedule::default() };
-            let (name, output) = ("mail".into(), "handled".into());
-            Retry { name, output, format: Format::json(), schedule }.inputs()
+            Retry {
+                name: "mail".into(),
+                output: "handled".into(),
+                format: Format::json(),
+                schedule,
+            }
+            .inputs()
         };
         assert_eq!(inputs(0), ["mail".into()]);
         assert_eq!(inputs(2), ["mail".into(), "mail-retry-1".into(), "mail-retry-2".into()]);

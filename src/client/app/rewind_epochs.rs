@@ -45,7 +45,8 @@ mod tests {
     use super::*;
 
     fn at(partition: i32, offset: i64, epoch: i32) -> Position {
-        let (offset, leader_epoch) = (Offset(offset), LeaderEpoch(epoch));
+        let offset = Offset(offset);
+        let leader_epoch = LeaderEpoch(epoch);
         Position { topic: "in".into(), partition, offset, leader_epoch, metadata: None }
     }
 

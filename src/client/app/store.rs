@@ -155,7 +155,8 @@ impl Store {
             noted.push(AppliedChange { key: Arc::clone(key), delta: *delta, balance: *number });
         }
         let numbers = noted.iter().map(|change| change.balance).collect();
-        let (id, by) = (Arc::clone(request), Arc::clone(by));
+        let id = Arc::clone(request);
+        let by = Arc::clone(by);
         let note = AppliedNote { id, by, overwrites, changes: noted.into() };
         out.note(Event::Application(Arc::new(ApplicationNote::Applied(note))));
         numbers

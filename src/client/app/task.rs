@@ -71,7 +71,8 @@ impl<P: Processor> Engine<P> {
                     break;
                 }
             }
-            (started, busy) = (true, self.busy());
+            started = true;
+            busy = self.busy();
         }
         if started {
             let busy = u64::try_from(busy).expect("a length fits u64");

@@ -136,7 +136,8 @@ impl<P: Processor> TestDriver<P> {
 
     fn once(&mut self, response: Option<(&StoreRequest, &StoreResponse)>) -> ProcessResult {
         let (record, attempts) = self.open.take().expect("there is no unfinished record");
-        let (client, group): (Arc<str>, Arc<str>) = ("x1".into(), "group".into());
+        let client: Arc<str> = "x1".into();
+        let group: Arc<str> = "group".into();
         let mut context = Context {
             now: self.now,
             rng: &mut self.rng,
@@ -253,7 +254,8 @@ mod tests {
 
     impl Processor for Listing {
         fn process(&mut self, _: &ConsumedRecord, context: &mut Context<'_>) {
-            let (all, some) = (context.entries().count(), context.starting_with(b"b").count());
+            let all = context.entries().count();
+            let some = context.starting_with(b"b").count();
             assert_eq!((all, some), (4, 2));
         }
     }

@@ -73,7 +73,8 @@ mod tests {
         let tickets = Tickets { output: "out".into(), format: Format::json() };
         let mut rig = Rig::new(setup(Delivery::AtLeastOnce), tickets);
         rig.assigned(&[0]);
-        let (first, second) = (ticket(1, 1), ticket(2, 0));
+        let first = ticket(1, 1);
+        let second = ticket(2, 0);
         rig.polled(
             [record(0, 1, "a", &first), record(0, 2, "a", &second), record(0, 3, "b", &second)]
                 .into(),

@@ -179,8 +179,8 @@ impl Filter {
             Isolation::ReadUncommitted => Vec::new(),
         };
         pending.sort_by_key(|transaction| transaction.first_offset);
-        let (pending, active) = (pending.into(), BTreeSet::new());
-        Filter { pending, active, defects: options.defects }
+        let pending = pending.into();
+        Filter { pending, active: BTreeSet::new(), defects: options.defects }
     }
 
     fn hides(&mut self, header: &BatchHeader, bytes: &[u8]) -> bool {

@@ -40,7 +40,8 @@ impl Consumer {
     ) -> Result<(), ErrorCode> {
         let until = now + self.setup.config.api_timeout;
         let group = self.group.as_mut().ok_or(ErrorCode::InvalidGroupId)?;
-        let (partitions, not_before) = (partitions.to_vec(), now);
+        let partitions = partitions.to_vec();
+        let not_before = now;
         let lookup = Lookup { call, partitions, until, in_flight: false, not_before, failures: 0 };
         group.lookups.push(lookup);
         Ok(())
@@ -88,7 +89,8 @@ impl Consumer {
     pub(super) fn fetch_committed(&mut self, now: Instant, node: NodeId, out: &mut Effects) {
         let waiting = self.uncommitted(now);
         if !waiting.is_empty() {
-            let (mut partitions, mut of) = (Vec::new(), Vec::new());
+            let mut partitions = Vec::new();
+            let mut of = Vec::new();
             for index in waiting {
                 let slot = &mut self.slots[index];
                 slot.in_flight = true;
@@ -161,7 +163,8 @@ impl Consumer {
         let state = if found.offset == Offset::NONE {
             self.initial_state(ErrorCode::OffsetOutOfRange)
         } else {
-            let (offset, epoch) = (found.offset, found.leader_epoch);
+            let offset = found.offset;
+            let epoch = found.leader_epoch;
             State::At(position::Position { epoch, ..position::Position::at(offset) })
         };
         let slot = &mut self.slots[index];

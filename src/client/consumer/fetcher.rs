@@ -112,7 +112,8 @@ impl Consumer {
     /// Collects the requests that are due for each broker. Returns when the next partition backoff
     /// ends.
     fn gather_requests(&mut self, now: Instant) -> Option<Instant> {
-        let (mut next, mut lacks_leader) = (None, false);
+        let mut next = None;
+        let mut lacks_leader = false;
         let version = self.network.metadata.version();
         if core::mem::replace(&mut self.metadata_version, version) != version {
             self.wake_all();
@@ -197,7 +198,8 @@ impl Consumer {
         for &(index, position, epoch) in first.iter().chain(last) {
             let slot = &mut self.slots[index];
             slot.in_flight = true;
-            let (partition, position_version) = (slot.partition, slot.position_version);
+            let partition = slot.partition;
+            let position_version = slot.position_version;
             let topic = reference(position.topic, &slot.topic);
             of.push((position_version, position));
             partitions.push(FetchPartition {
@@ -243,7 +245,8 @@ impl Consumer {
         node_requests: &[(usize, OffsetSpec, LeaderEpoch)],
         out: &mut Effects,
     ) {
-        let (mut partitions, mut of) = (Vec::new(), Vec::new());
+        let mut partitions = Vec::new();
+        let mut of = Vec::new();
         for &(index, spec, current_leader_epoch) in node_requests {
             let (topic, partition, position_version) = self.start_request(index);
             of.push(position_version);
@@ -263,7 +266,8 @@ impl Consumer {
         node_requests: &[(usize, Position, LeaderEpoch)],
         out: &mut Effects,
     ) {
-        let (mut partitions, mut of) = (Vec::new(), Vec::new());
+        let mut partitions = Vec::new();
+        let mut of = Vec::new();
         for &(index, position, current_leader_epoch) in node_requests {
             let (topic, partition, position_version) = self.start_request(index);
             of.push((position_version, Position { validated: current_leader_epoch, ..position }));
@@ -476,7 +480,8 @@ impl Consumer {
         if let OffsetSpec::At(time) = spec {
             slot.not_older_than = Some(time);
         }
-        let (offset, epoch) = (result.offset, result.leader_epoch);
+        let offset = result.offset;
+        let epoch = result.leader_epoch;
         self.network.note_epoch(&slot.topic, slot.partition, epoch.into());
         self.note_reset(index, spec, offset, out);
         self.slots[index].state =
@@ -494,7 +499,8 @@ impl Consumer {
             | OffsetSpec::Unknown => return,
         };
         let AssignedPartition { topic, partition, .. } = &self.slots[index];
-        let (topic, partition) = (topic.clone(), *partition);
+        let topic = topic.clone();
+        let partition = *partition;
         out.note(Event::Reset(Arc::new(ResetNote { topic, partition, to, offset })));
     }
 

@@ -277,7 +277,8 @@ impl Consumer {
             let Reach::Wait(at) = reach else { return Blocked::No };
             return Blocked::Until(at);
         };
-        let (mut blocked, mut heartbeat) = (Blocked::No, heartbeat);
+        let mut blocked = Blocked::No;
+        let mut heartbeat = heartbeat;
         if group.confirmed != Some(node)
             && let Some(membership) = group.membership.as_mut().filter(|_| !leaving)
         {

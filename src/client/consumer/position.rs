@@ -86,12 +86,11 @@ pub(crate) enum LeaderRequest {
 
 impl Position {
     pub fn at(offset: Offset) -> Self {
-        let (epoch, validated) = (LeaderEpoch::NONE, LeaderEpoch::NONE);
         Position {
             offset,
-            epoch,
+            epoch: LeaderEpoch::NONE,
             has_read_previous: false,
-            validated,
+            validated: LeaderEpoch::NONE,
             divergence: None,
             topic: TopicId::ZERO,
         }
@@ -165,7 +164,8 @@ impl AssignedPartition {
                     // The topic was deleted and recreated. Like Kafka's consumer, this one keeps
                     // its position if the new log happens to contain the same epoch, and then skips
                     // records.
-                    (position.topic, position.validated) = (topic, LeaderEpoch::NONE);
+                    position.topic = topic;
+                    position.validated = LeaderEpoch::NONE;
                 }
                 if position.validated < leader.epoch {
                     if position.epoch != LeaderEpoch::NONE {
@@ -208,7 +208,8 @@ impl AssignedPartition {
         assert!(position.offset < reached.offset, "the position must advance");
         position.offset = reached.offset;
         if reached.epoch != LeaderEpoch::NONE {
-            (position.epoch, position.has_read_previous) = (reached.epoch, true);
+            position.epoch = reached.epoch;
+            position.has_read_previous = true;
         }
     }
 

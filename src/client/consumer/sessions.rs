@@ -87,8 +87,8 @@ impl Consumer {
     ) {
         self.fetching.retain(|other| *other != node);
         let session = self.sessions.entry(node).or_default();
-        let (was_open, is_throttled) =
-            (session.handler.is_open(), !response.throttle_time.is_zero());
+        let was_open = session.handler.is_open();
+        let is_throttled = !response.throttle_time.is_zero();
         session.handler.on_response(response);
         if was_open && session.handler.is_open() && !is_throttled {
             return self.on_incremental_response(now, node, of, response, out);
@@ -125,7 +125,8 @@ impl Consumer {
         let mut session = self.sessions.remove(&node).expect("the session is open");
         let mut named: BTreeMap<Key, _> =
             response.partitions.iter().map(|it| (it.key(), it)).collect();
-        let (mut requested, mut idle) = (of.iter(), Vec::new());
+        let mut requested = of.iter();
+        let mut idle = Vec::new();
         session.active.retain(|key| {
             let Some(&(position_version, position)) = requested.next() else { return true };
             if let Some(fetched) = named.remove(key) {

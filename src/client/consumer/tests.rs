@@ -203,8 +203,10 @@ fn after_reported_truncation() -> Script<Consumer> {
 }
 
 fn epoch_end(epoch: i32, end: i64) -> Response {
-    let (leader_epoch, end_offset) = (LeaderEpoch(epoch), Offset(end));
-    let (topic, error) = (TopicRef::Name("orders".into()), ErrorCode::None);
+    let leader_epoch = LeaderEpoch(epoch);
+    let end_offset = Offset(end);
+    let topic = TopicRef::Name("orders".into());
+    let error = ErrorCode::None;
     let partitions = vec![EpochEnd { topic, partition: 0, error, leader_epoch, end_offset }];
     Response::OffsetForLeaderEpoch(OffsetForLeaderEpochResponse { partitions })
 }

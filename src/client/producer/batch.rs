@@ -148,7 +148,8 @@ impl Batch {
         size: usize,
     ) {
         let Data::Open(builder) = &mut self.data else { panic!("cannot append to a sealed batch") };
-        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+        let key = record.key.as_deref();
+        let value = record.value.as_deref();
         builder.append_with_headers(timestamp, key, value, &record.headers);
         self.calls.push((call, timestamp));
         self.ticket = self.ticket.min(ticket);
@@ -199,7 +200,8 @@ impl Batch {
     /// numbers and creation time, and start with zero attempts.
     pub fn halve(mut self, max: i32, defects: Defects) -> [Batch; 2] {
         let all = records(&self.bytes()).expect("the producer's own batch is valid");
-        let (half, size) = (all.len() / 2, self.size / 2);
+        let half = all.len() / 2;
+        let size = self.size / 2;
         assert!(half > 0, "cannot split a single record");
         let calls = self.calls.split_off(half);
         let behind = |number: Number| {
@@ -252,7 +254,8 @@ fn packed(records: &[Record], number: Option<Number>, transactional: bool) -> By
                 (core::str::from_utf8(key).expect("header keys are UTF-8"), value.clone())
             })
             .collect();
-        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+        let key = record.key.as_deref();
+        let value = record.value.as_deref();
         builder.append_with_headers(record.timestamp, key, value, &headers);
     }
     builder.build()

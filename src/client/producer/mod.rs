@@ -146,7 +146,8 @@ impl Producer {
             auto_create_topics: true,
         };
         let needed = Identity::Needed { not_before: now.mono, failures: 0 };
-        let (protocol, retry) = (config.transaction_protocol, network.retry);
+        let protocol = config.transaction_protocol;
+        let retry = network.retry;
         let id = setup.transactional_id.clone();
         let transaction = id.map(|id| Transaction::new(id, protocol, retry));
         let identity = match &transaction {
@@ -310,7 +311,8 @@ impl Producer {
         }
         let partition = custom.unwrap_or_else(|| {
             let spread = &mut self.accumulator.topic_mut(index).spread;
-            let (key, strategy) = (record.key.as_deref(), config.partitioner);
+            let key = record.key.as_deref();
+            let strategy = config.partitioner;
             spread.pick(strategy, key, size32, config.batch_size, topic, &mut self.rng)
         });
         let timestamp = record.timestamp.unwrap_or(now.wall);

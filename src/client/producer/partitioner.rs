@@ -135,7 +135,8 @@ mod tests {
 
     #[test]
     fn round_robin_visits_every_partition_with_a_leader() {
-        let (mut spread, mut rng) = (PartitionerState::default(), Rng::from_number(1));
+        let mut spread = PartitionerState::default();
+        let mut rng = Rng::from_number(1);
         let topic = topic(&[1, -1, 2]);
         let picks: Vec<i32> = (0..4)
             .map(|_| spread.pick(Partitioner::RoundRobin, None, 1, 9, &topic, &mut rng))
@@ -145,7 +146,8 @@ mod tests {
 
     #[test]
     fn the_sticky_partition_changes_after_a_batch_of_bytes() {
-        let (mut spread, mut rng) = (PartitionerState::default(), Rng::from_number(1));
+        let mut spread = PartitionerState::default();
+        let mut rng = Rng::from_number(1);
         let topic = topic(&[1, 2]);
         let mut pick = || spread.pick(Partitioner::Sticky, Some(b"k"), 5, 10, &topic, &mut rng);
         let first = pick();
@@ -155,7 +157,8 @@ mod tests {
 
     #[test]
     fn key_determines_the_partition_even_without_a_leader() {
-        let (mut spread, mut rng) = (PartitionerState::default(), Rng::from_number(1));
+        let mut spread = PartitionerState::default();
+        let mut rng = Rng::from_number(1);
         let topic = topic(&[-1, -1, -1, -1]);
         let pick = spread.pick(Partitioner::Murmur2, Some(b"foobar"), 5, 10, &topic, &mut rng);
         assert_eq!(pick, partition_of_key(b"foobar", 4));

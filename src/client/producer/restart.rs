@@ -23,7 +23,8 @@ impl Producer {
     /// Resets a partition's sequence numbers if a gap remains.
     pub(super) fn settle(&mut self, index: usize, out: &mut Effects) {
         let Identity::Held(session) = self.identity else { return };
-        let (max, defects) = (self.setup.config.sequence_max, self.setup.defects);
+        let max = self.setup.config.sequence_max;
+        let defects = self.setup.defects;
         let has_gap = self.accumulator.queues[index].settle(max, defects);
         if self.restarts_all() {
             self.restarting |= has_gap;

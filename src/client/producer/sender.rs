@@ -32,7 +32,8 @@ pub(crate) enum Sent {
 
 impl Producer {
     fn order(&self) -> Order {
-        let (in_flight, at_once) = (self.max_in_flight(), self.restarts_all());
+        let in_flight = self.max_in_flight();
+        let at_once = self.restarts_all();
         match &self.identity {
             Identity::Held(session) if !self.restarting => {
                 Order::Idempotent { session: Some(*session), in_flight, at_once }
@@ -87,8 +88,10 @@ impl Producer {
     /// arrives first.
     pub(super) fn drain(&mut self, now: Instant, out: &mut Effects) -> Option<Instant> {
         let mut next = self.ensure_identity(now, out);
-        let (order, readiness) = (self.order(), self.readiness());
-        let (mut nodes, mut later) = (Vec::new(), None);
+        let order = self.order();
+        let readiness = self.readiness();
+        let mut nodes = Vec::new();
+        let mut later = None;
         for busy in 0..self.accumulator.busy.len() {
             let index = self.accumulator.busy[busy];
             let queue = &self.accumulator.queues[index];
@@ -141,7 +144,9 @@ impl Producer {
         let limit =
             usize::try_from(self.setup.config.max_request_size).expect("a u32 fits in a usize");
         let count = self.accumulator.queues.len();
-        let (mut picked, mut size, mut any_ready) = (Vec::new(), 0, false);
+        let mut picked = Vec::new();
+        let mut size = 0;
+        let mut any_ready = false;
         let first = self.accumulator.busy.partition_point(|index| *index < self.turn % count);
         for busy in (first..self.accumulator.busy.len()).chain(0..first) {
             let index = self.accumulator.busy[busy];
@@ -181,7 +186,8 @@ impl Producer {
         let acks = self.acks();
         let mut partitions = Vec::with_capacity(picked.len());
         let mut sent = Vec::with_capacity(picked.len());
-        let (max, defects) = (self.setup.config.sequence_max, self.setup.defects);
+        let max = self.setup.config.sequence_max;
+        let defects = self.setup.defects;
         for (queue_index, batch_index, epoch) in picked {
             let queue = &mut self.accumulator.queues[queue_index];
             if let Order::Idempotent { session: Some(session), .. } = order {
@@ -351,7 +357,8 @@ impl Producer {
         let error = result.error;
         if error.is_ok() || error == ErrorCode::DuplicateSequenceNumber {
             let base = if error.is_ok() { result.base_offset } else { Offset::NONE };
-            let (max, defects) = (self.setup.config.sequence_max, self.setup.defects);
+            let max = self.setup.config.sequence_max;
+            let defects = self.setup.defects;
             let queue_state = &mut self.accumulator.queues[queue];
             let partition = queue_state.partition;
             let Some(index) = queue_state.position(id) else { return };
@@ -362,7 +369,8 @@ impl Producer {
         }
         if let Some((node, epoch)) = result.current_leader {
             let queue = &self.accumulator.queues[queue];
-            let (topic, partition) = (self.accumulator.topic_of(queue).clone(), queue.partition);
+            let topic = self.accumulator.topic_of(queue).clone();
+            let partition = queue.partition;
             self.network.metadata.hint(&topic, partition, node, epoch);
         }
         let in_doubt = !refuses(error, self.acks());
@@ -397,7 +405,8 @@ impl Producer {
             out.note(Event::Sometimes(CoveragePoint::BatchSplit));
             return self.settle(queue_index, out);
         }
-        let (attempts, sent_to) = (batch.attempts, batch.sent_to);
+        let attempts = batch.attempts;
+        let sent_to = batch.sent_to;
         let session_lost =
             matches!(error, ErrorCode::UnknownProducerId | ErrorCode::InvalidProducerEpoch);
         let is_sequence_error = session_lost || error == ErrorCode::OutOfOrderSequenceNumber;
@@ -433,9 +442,11 @@ impl Producer {
 
     /// Fails batches that have exceeded the delivery timeout, even if they are in flight (KIP-91).
     pub(super) fn expire_batches(&mut self, now: Instant, out: &mut Effects) {
-        let (timeout, order) = (self.setup.config.delivery_timeout, self.order());
+        let timeout = self.setup.config.delivery_timeout;
+        let order = self.order();
         for busy in 0..self.accumulator.busy.len() {
-            let (index, mut expired) = (self.accumulator.busy[busy], false);
+            let index = self.accumulator.busy[busy];
+            let mut expired = false;
             loop {
                 let queue = &mut self.accumulator.queues[index];
                 let late = queue.oldest(order).filter(|(_, batch)| batch.created + timeout <= now);

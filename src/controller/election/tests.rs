@@ -26,8 +26,10 @@ fn set_up(case: &Case) -> (Image, PartitionId) {
         }
     }
     fixture::edit(&mut image, id, |p| {
-        (p.isr, p.elr) = (nodes(case.isr).into(), nodes(case.elr).into());
-        (p.last_known_elr, p.leader) = (nodes(case.last_known).into(), NodeId(case.leader));
+        p.isr = nodes(case.isr).into();
+        p.elr = nodes(case.elr).into();
+        p.last_known_elr = nodes(case.last_known).into();
+        p.leader = NodeId(case.leader);
     });
     (image, id)
 }

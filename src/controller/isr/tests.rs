@@ -13,7 +13,8 @@ fn cluster() -> (Image, PartitionId) {
     let id = fixture::topic(&mut image, "t", &[&[1, 2, 3]]);
     fixture::edit(&mut image, id, |p| {
         p.isr = nodes(&[1, 2]).into();
-        (p.leader_epoch, p.partition_epoch) = (LeaderEpoch(5), PartitionEpoch(9));
+        p.leader_epoch = LeaderEpoch(5);
+        p.partition_epoch = PartitionEpoch(9);
     });
     (image, id)
 }
@@ -190,7 +191,8 @@ fn a_shrink_below_min_isr_leaves_the_removed_one_eligible() {
 fn completing_a_reassignment_returns_new_leader_elected() {
     let (mut image, id) = cluster();
     fixture::edit(&mut image, id, |p| {
-        (p.replicas, p.adding) = (nodes(&[2, 3, 1]).into(), nodes(&[3]).into());
+        p.replicas = nodes(&[2, 3, 1]).into();
+        p.adding = nodes(&[3]).into();
         p.removing = nodes(&[1]).into();
     });
     let result = propose(&mut image, Defects::NONE, 1, proposal(id));

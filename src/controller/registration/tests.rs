@@ -51,7 +51,8 @@ fn live(image: &Image) -> Sessions {
 
 #[test]
 fn a_new_broker_is_registered_fenced_under_the_offset_of_its_record() {
-    let (mut image, mut sessions) = (Image::default(), Sessions::default());
+    let mut image = Image::default();
+    let mut sessions = Sessions::default();
     let result = call(&mut image, &mut sessions, Defects::NONE, NOW, &request());
     assert_eq!(result, (ErrorCode::None, 100));
     assert!(image.brokers[&NodeId(1)].fenced);
@@ -107,7 +108,9 @@ fn after_restart(request: &BrokerRegistrationRequest, defects: Defects) -> (bool
     fixture::set(&mut image, "t", "min.insync.replicas", "2");
     fixture::fence(&mut image, 1);
     fixture::edit(&mut image, id, |p| {
-        (p.isr, p.elr, p.leader) = (nodes(&[2]).into(), nodes(&[1]).into(), NodeId(2));
+        p.isr = nodes(&[2]).into();
+        p.elr = nodes(&[1]).into();
+        p.leader = NodeId(2);
     });
     let mut sessions = Sessions::default();
     let result = call(&mut image, &mut sessions, defects, NOW, request);
@@ -142,7 +145,8 @@ fn a_broker_on_another_disk_is_not_taken_for_the_last_leader() {
         let mut sessions = Sessions::default();
         fixture::fence(&mut image, 1);
         fixture::edit(&mut image, id, |p| {
-            (p.isr, p.leader) = (nodes(&[]).into(), NodeId::NONE);
+            p.isr = nodes(&[]).into();
+            p.leader = NodeId::NONE;
             p.last_known_elr = nodes(&[1]).into();
         });
         let request = BrokerRegistrationRequest { directory, ..restarted() };
@@ -158,7 +162,8 @@ fn a_broker_on_another_disk_is_not_taken_for_the_last_leader() {
 
 #[test]
 fn an_unregistered_broker_loses_its_leaderships() {
-    let (config, mut image) = (ControllerConfig::default(), fixture::image(&[1, 2]));
+    let config = ControllerConfig::default();
+    let mut image = fixture::image(&[1, 2]);
     let id = fixture::topic(&mut image, "t", &[&[1, 2]]);
     let mut sessions = live(&image);
     let mut draft = Draft::over(&mut image, Offset(100));

@@ -172,8 +172,8 @@ fn a_topic_that_is_to_grow_twice_at_once_does_not_grow() {
     let id = fixture::topic(&mut image, "t", &[&[1]]).topic;
     let mut draft = Draft::over(&mut image, Offset(100));
     let grown = |count| CreatePartitionsTopic { name: "t".into(), count, assignments: None };
-    let (timeout, topics) = (Duration::ZERO, [grown(2), grown(3)].into());
-    let request = CreatePartitionsRequest { timeout, validate_only: false, topics };
+    let topics = [grown(2), grown(3)].into();
+    let request = CreatePartitionsRequest { timeout: Duration::ZERO, validate_only: false, topics };
     let response = create_partitions(&mut draft, &mut Rng::from_number(1), &request);
     assert!(response.topics.iter().all(|(_, error, _)| *error == ErrorCode::InvalidRequest));
     assert_eq!(image.topics[&id].partitions.len(), 1);

@@ -141,7 +141,8 @@ impl Groups {
             return None;
         }
         let (shard, coordinator_epoch) = step.log.shard_and_epoch();
-        let (group, members) = (name.clone(), members.into());
+        let group = name.clone();
+        let members = members.into();
         let note = GroupNote { group, generation, shard, coordinator_epoch, members };
         Some(Event::Group(Arc::new(note)))
     }

@@ -176,7 +176,8 @@ fn offset_record(
         metadata,
         timestamp: step.ctx.now.wall,
     };
-    let (group, partition) = (by.group.clone(), entry.partition);
+    let group = by.group.clone();
+    let partition = entry.partition;
     Ok(Record::Offset { group, topic, partition, value: Some(value) })
 }
 

@@ -22,7 +22,8 @@ pub(super) fn offset_fetch(
     let stable = request.require_stable;
     let fetch = |query: &OffsetFetchGroup| {
         let group = groups.get(&query.group);
-        let (name, error) = (query.group.clone(), may_fetch(group, query));
+        let name = query.group.clone();
+        let error = may_fetch(group, query);
         if !error.is_ok() {
             return FetchedGroup { group: name, error, partitions: Vec::new() };
         }

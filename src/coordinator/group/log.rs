@@ -99,7 +99,9 @@ impl CoordinatorLog {
     /// Generates a member id that is unique among all coordinators of this partition.
     pub fn make_member_id(&mut self, prefix: &str) -> Arc<str> {
         self.generated_ids += 1;
-        let (partition, epoch, number) = (self.partition, self.epoch, self.generated_ids);
+        let partition = self.partition;
+        let epoch = self.epoch;
+        let number = self.generated_ids;
         // A record stores at most `i16::MAX` bytes of the id, and the prefix may have that many.
         let prefix = &prefix[..prefix.floor_char_boundary(MAX_PREFIX_BYTES)];
         format!("{prefix}-{partition:08x}-{:08x}-{number:08x}", epoch.0).into()

@@ -106,7 +106,8 @@ impl Coordinator for GroupCoordinator {
         let producer = header.is_transactional().then_some(header.producer_id);
         if header.is_control() {
             if let Some(commit) = outcome(batch) {
-                let (id, at) = (header.producer_id, header.base_offset);
+                let id = header.producer_id;
+                let at = header.base_offset;
                 self.groups.end_transaction(id, commit, at, ctx.defects);
             }
             return;

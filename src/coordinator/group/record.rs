@@ -84,7 +84,9 @@ impl Record {
         let mut key = Reader::new(key);
         Ok(Some(match key.i16()? {
             0 | 1 => {
-                let (group, topic, partition) = (key.string()?, key.string()?, key.i32()?);
+                let group = key.string()?;
+                let topic = key.string()?;
+                let partition = key.i32()?;
                 let value = value.map(OffsetValue::decode).transpose()?;
                 Record::Offset { group, topic, partition, value }
             }

@@ -37,7 +37,8 @@ impl Step<'_> {
             self.reply(call.to, response);
             return;
         }
-        let (request, response) = (Arc::clone(call.request), Arc::new(response));
+        let request = Arc::clone(call.request);
+        let response = Arc::new(response);
         let number = self.log.wait(end, Waiting::Answer { to: call.to, request, response });
         self.limit_wait(end, number);
     }

@@ -113,7 +113,8 @@ mod tests {
         };
         let mut list = WaitingList::default();
         let end = Offset(5);
-        let (first, second) = (list.push(end, waiting_for(1)), list.push(end, waiting_for(2)));
+        let first = list.push(end, waiting_for(1));
+        let second = list.push(end, waiting_for(2));
         assert_eq!(list.hang_up(ConnId(1)), [(end, first)]);
         assert_eq!(list.remove(end, first), None);
         assert_eq!(list.remove(end, second), Some(waiting_for(2)));

@@ -132,7 +132,8 @@ fn idle_producers_expire() {
 
 #[test]
 fn a_producer_stays_fenced_after_a_restart_if_its_marker_was_trimmed() {
-    let (mut disk, mut out) = (Disk::default(), Effects::new());
+    let mut disk = Disk::default();
+    let mut out = Effects::new();
     let mut log = log_with(&[]);
     log.append_as_leader(now(0), LeaderEpoch(0), &transactional(0), &mut out).unwrap();
     let marker = Marker { version: TransactionVersion::V2, ..txn_marker(4, 0, false) };
@@ -207,7 +208,8 @@ fn transactions_hold_back_the_last_stable_offset() {
 
 #[test]
 fn a_reset_log_drops_producer_state_of_batches_that_the_leader_replaced() {
-    let (mut log, out) = (log_with(&[]), &mut Effects::new());
+    let mut log = log_with(&[]);
+    let out = &mut Effects::new();
     log.append_as_leader(now(0), LeaderEpoch(0), &transactional(0), out).unwrap();
     log.reset_with(Offset(1), log.producers().clone(), out);
     let leaders = stamp(&data(2, 5), Offset(0), LeaderEpoch(1));
@@ -220,7 +222,8 @@ fn a_reset_log_drops_producer_state_of_batches_that_the_leader_replaced() {
 fn a_truncation_below_the_first_batch_keeps_the_producers_of_deleted_ones() {
     // The first batch comes after a gap, or holds the log's start.
     for (base, count, cut) in [(5, 1, 4), (2, 3, 2)] {
-        let (mut log, out) = (with_history(&[], &[0]), &mut Effects::new());
+        let mut log = with_history(&[], &[0]);
+        let out = &mut Effects::new();
         log.reset_with(Offset(3), log.producers().clone(), out);
         let gone = (base > 3).then(|| stamp(&data(1, 5), Offset(3), LeaderEpoch(1)));
         let first = stamp(&data(count, 5), Offset(base), LeaderEpoch(1));

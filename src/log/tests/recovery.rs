@@ -249,7 +249,9 @@ fn producers_of_removed_batches_come_from_the_snapshot() {
 
 /// Returns a log with one batch of an open transaction, and its disk with a matching snapshot.
 fn in_a_transaction() -> (Log, Disk) {
-    let (mut log, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
+    let mut log = new(config(&[]));
+    let mut disk = Disk::default();
+    let mut out = Effects::new();
     let mut builder = Builder::new().producer(ProducerId(1), ProducerEpoch(0), 0).transactional();
     builder.append(Timestamp(5), Some(b"k"), Some(b"v"));
     log.append_as_leader(now(0), LeaderEpoch(0), &builder.build(), &mut out).unwrap();
@@ -260,7 +262,8 @@ fn in_a_transaction() -> (Log, Disk) {
 
 #[test]
 fn a_transaction_lost_in_a_power_loss_does_not_reappear_after_a_trim() {
-    let ((_, mut disk), mut out) = (in_a_transaction(), Effects::new());
+    let (_, mut disk) = in_a_transaction();
+    let mut out = Effects::new();
     disk.batches.clear();
     let mut log = disk.recover(config(&[]), &mut out);
     for _ in 0..2 {
@@ -273,7 +276,8 @@ fn a_transaction_lost_in_a_power_loss_does_not_reappear_after_a_trim() {
 
 #[test]
 fn a_snapshot_from_before_the_first_batch_keeps_no_transaction_open() {
-    let ((mut log, mut disk), mut out) = (in_a_transaction(), Effects::new());
+    let (mut log, mut disk) = in_a_transaction();
+    let mut out = Effects::new();
     let marker = crate::record::marker(ProducerId(1), ProducerEpoch(0), true, 0, Timestamp(5));
     for batch in [marker, data(1, 5)] {
         log.append_own(LeaderEpoch(0), &batch, &mut out).unwrap();
@@ -338,7 +342,8 @@ fn a_log_whose_disk_failed_rejects_appends() {
 /// A broker waits for its logs to be durable before it stops.
 #[test]
 fn a_log_that_comes_back_without_a_batch_is_durable() {
-    let (mut disk, mut out) = (Disk::default(), Effects::new());
+    let mut disk = Disk::default();
+    let mut out = Effects::new();
     new(config(&[])).reset(Offset(8), &mut out);
     disk.apply(&mut out);
     let recovered = disk.recover(config(&[]), &mut out);
@@ -348,7 +353,8 @@ fn a_log_that_comes_back_without_a_batch_is_durable() {
 
 #[test]
 fn no_epoch_begins_within_a_batch_that_a_power_loss_has_brought_back() {
-    let (mut disk, mut out) = (Disk::default(), Effects::new());
+    let mut disk = Disk::default();
+    let mut out = Effects::new();
     let mut log = new(config(&[]));
     disk.append(&mut log, &[data(3, 5)]);
     let before = disk.batches.clone();
@@ -362,7 +368,8 @@ fn no_epoch_begins_within_a_batch_that_a_power_loss_has_brought_back() {
 
 #[test]
 fn a_deleted_batch_does_not_hide_the_earlier_epoch_of_the_next() {
-    let (mut disk, mut out) = (Disk::default(), Effects::new());
+    let mut disk = Disk::default();
+    let mut out = Effects::new();
     let mut log = new(config(&[]));
     log.append_as_leader(now(0), LeaderEpoch(2), &data(1, 5), &mut out).unwrap();
     let is_epochs = |(key, _): &(FileKey, _)| matches!(key, FileKey::LeaderEpochs(_));
@@ -382,12 +389,14 @@ fn a_deleted_batch_does_not_hide_the_earlier_epoch_of_the_next() {
 
 #[test]
 fn a_log_ends_before_an_earlier_epoch_if_a_deletion_was_undone() {
-    let (mut disk, mut out) = (Disk::default(), Effects::new());
+    let mut disk = Disk::default();
+    let mut out = Effects::new();
     let mut log = new(config(&[]));
     log.append_as_leader(now(0), LeaderEpoch(0), &data(1, 5), &mut out).unwrap();
     log.append_as_leader(now(0), LeaderEpoch(2), &data(1, 5), &mut out).unwrap();
     disk.apply(&mut out);
-    let (files, first) = (disk.files.clone(), disk.batches[0].clone());
+    let files = disk.files.clone();
+    let first = disk.batches[0].clone();
     log.trim(Offset(2), &mut out);
     log.truncate(Offset(2), &mut out);
     let older = stamp(&data(1, 5), Offset(2), LeaderEpoch(0));
@@ -425,7 +434,9 @@ fn a_reset_keeps_its_producers_though_a_power_loss_brings_the_old_batches_back()
     lead(&mut leader, 1, &sent(1, 0, 2)).unwrap();
     // The old batches end before, at or after the new start.
     for old in 1..=3 {
-        let (mut log, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
+        let mut log = new(config(&[]));
+        let mut disk = Disk::default();
+        let mut out = Effects::new();
         for sequence in 0..old {
             let batch = if sequence < 2 { sent(0, sequence, 1) } else { data(1, 5) };
             log.append_as_leader(now(0), LeaderEpoch(0), &batch, &mut out).unwrap();
@@ -444,9 +455,11 @@ fn a_reset_keeps_its_producers_though_a_power_loss_brings_the_old_batches_back()
 
 #[test]
 fn a_reset_is_done_again_if_an_old_batch_comes_back_that_reaches_over_the_start() {
-    let (mut leader, mut log) = (new(config(&[])), new(config(&[])));
+    let mut leader = new(config(&[]));
+    let mut log = new(config(&[]));
     lead(&mut leader, 1, &sent(1, 0, 2)).unwrap();
-    let (mut disk, mut out) = (Disk::default(), Effects::new());
+    let mut disk = Disk::default();
+    let mut out = Effects::new();
     disk.append(&mut log, &[data(1, 5), data(2, 5)]);
     let before = disk.batches.clone();
     log.reset_with(Offset(2), leader.producers().clone(), &mut out);
@@ -459,7 +472,9 @@ fn a_reset_is_done_again_if_an_old_batch_comes_back_that_reaches_over_the_start(
 
 #[test]
 fn a_log_that_lost_all_batches_after_its_start_keeps_earlier_producers() {
-    let (mut log, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
+    let mut log = new(config(&[]));
+    let mut disk = Disk::default();
+    let mut out = Effects::new();
     disk.append(&mut log, &[data(1, 5), sent(0, 0, 1), sent(0, 1, 1)]);
     let flushed = disk.batches[..1].to_vec();
     log.trim(Offset(2), &mut out);
@@ -472,7 +487,9 @@ fn a_log_that_lost_all_batches_after_its_start_keeps_earlier_producers() {
 
 #[test]
 fn batches_restored_by_a_power_loss_are_detected_by_their_epoch() {
-    let (mut log, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
+    let mut log = new(config(&[]));
+    let mut disk = Disk::default();
+    let mut out = Effects::new();
     let at = |base, epoch| stamp(&data(1, 5), Offset(base), LeaderEpoch(epoch));
     log.append_as_follower(now(0), &[at(0, 0), at(1, 2), at(2, 2)], &mut out).unwrap();
     disk.apply(&mut out);

@@ -7,7 +7,8 @@ use super::*;
 fn filled(set: &[(&str, &str)], batches: i64) -> (Log, Disk) {
     let mut all = vec![("segment.records", "2")];
     all.extend_from_slice(set);
-    let (mut disk, mut out) = (Disk::default(), Effects::new());
+    let mut disk = Disk::default();
+    let mut out = Effects::new();
     let mut log = new(config(&all));
     for index in 1..=batches {
         let batch = data(1, index * 10);
@@ -122,7 +123,8 @@ fn retention_bounds_memory_use() {
 
 #[test]
 fn fully_trimmed_follower_accepts_a_batch_that_spans_the_log_start_offset() {
-    let (mut log, mut out) = (new(config(&[])), Effects::new());
+    let mut log = new(config(&[]));
+    let mut out = Effects::new();
     lead(&mut log, 0, &data(3, 5)).unwrap();
     let leaders = [stamp(&data(4, 5), Offset(2), LeaderEpoch(1))];
     assert!(log.append_as_follower(now(0), &leaders, &mut out).is_err());

@@ -77,8 +77,7 @@ fn metadata(request: &Request, error: ErrorCode) -> Option<Response> {
         });
         Response::DescribeConfigs(DescribeConfigsResponse { resources: resources.collect() })
     } else if matches!(request, Request::DescribeClientQuotas(_)) {
-        let (message, entries) = (None, Vec::new());
-        let response = DescribeClientQuotasResponse { error, message, entries };
+        let response = DescribeClientQuotasResponse { error, message: None, entries: Vec::new() };
         Response::DescribeClientQuotas(response)
     } else if matches!(request, Request::DescribeLogDirs(_)) {
         Response::DescribeLogDirs(DescribeLogDirsResponse {
@@ -90,11 +89,10 @@ fn metadata(request: &Request, error: ErrorCode) -> Option<Response> {
         let resources = Vec::new();
         Response::ListConfigResources(ListConfigResourcesResponse { error, resources })
     } else if matches!(request, Request::DescribeAcls(_)) {
-        let (message, acls) = (None, Vec::new());
-        Response::DescribeAcls(DescribeAclsResponse { error, message, acls })
+        Response::DescribeAcls(DescribeAclsResponse { error, message: None, acls: Vec::new() })
     } else if matches!(request, Request::DescribeUserScramCredentials(_)) {
-        let (message, users) = (None, Vec::new());
-        let response = DescribeUserScramCredentialsResponse { error, message, users };
+        let response =
+            DescribeUserScramCredentialsResponse { error, message: None, users: Vec::new() };
         Response::DescribeUserScramCredentials(response)
     } else {
         return None;

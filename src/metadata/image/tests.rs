@@ -141,17 +141,22 @@ fn a_snapshot_keeps_acls_and_credentials() {
     for (user, credential) in
         [("ann", Some(&credential)), ("bob", Some(&credential)), ("ann", None)]
     {
-        let (mechanism, credential) = (ScramMechanism::Sha256, credential.cloned());
-        let record = MetadataRecord::ScramCredential { user: user.into(), mechanism, credential };
+        let credential = credential.cloned();
+        let record = MetadataRecord::ScramCredential {
+            user: user.into(),
+            mechanism: ScramMechanism::Sha256,
+            credential,
+        };
         image.apply(&record, Offset(6));
     }
     assert_eq!(image.credentials, [(("bob".into(), ScramMechanism::Sha256), credential)].into());
     for name in ["orders", "stock"] {
         let pattern =
             Pattern { kind: ResourceType::Topic, name: name.into(), how: PatternType::Prefixed };
-        let (operation, permission) = (Operation::Read, Permission::Allow);
-        let (principal, host) = ("User:ann".into(), "*".into());
-        let acl = Acl { pattern, principal, host, operation, permission };
+        let operation = Operation::Read;
+        let permission = Permission::Allow;
+        let acl =
+            Acl { pattern, principal: "User:ann".into(), host: "*".into(), operation, permission };
         image.apply(&MetadataRecord::AccessControlEntry { acl: acl.clone() }, Offset(7));
         if name == "stock" {
             image.apply(&MetadataRecord::RemoveAccessControlEntry { acl }, Offset(8));
@@ -178,7 +183,8 @@ fn a_snapshot_keeps_the_next_producer_id_unless_pid_block_reissued() {
 
 #[test]
 fn different_states_have_different_digests() {
-    let (one, mut other) = (image(), image());
+    let one = image();
+    let mut other = image();
     assert_eq!(one.digest(), other.digest());
     let change = PartitionChange { isr: Some(vec![NodeId(1)]), ..PartitionChange::default() };
     other.apply(&MetadataRecord::PartitionChange { id: P0, change }, Offset(6));

@@ -197,11 +197,14 @@ impl Cluster {
 
     pub(super) fn start(&mut self, at: usize) {
         assert!(self.nodes[at].raft.is_none());
-        let (clock, config) = (self.clock(), server(at, self.voters, self.defects));
+        let clock = self.clock();
+        let config = server(at, self.voters, self.defects);
         let rng = Rng::from_number(self.rng.next_u64());
         let node = &mut self.nodes[at];
         node.incarnation += 1;
-        (node.applied, node.state, node.leading) = (Offset::ZERO, 0, false);
+        node.applied = Offset::ZERO;
+        node.state = 0;
+        node.leading = false;
         let mut out = Effects::new();
         let disk = node.disk.disk_state();
         node.raft = Some(Raft::start(&config, node.key, rng, clock, &disk, LOG, &mut out));
@@ -358,8 +361,9 @@ impl Cluster {
         }
         let Some(raft) = &self.nodes[at].raft else { return };
         raft.check();
-        let (start, state, applied) =
-            (raft.start_offset(), self.nodes[at].state, self.nodes[at].applied);
+        let start = raft.start_offset();
+        let state = self.nodes[at].state;
+        let applied = self.nodes[at].applied;
         if applied - start >= self.snapshot_every && self.rng.chance(1, 4) {
             let state = Bytes::copy_from_slice(&state.to_be_bytes());
             self.call(at, |raft, now, out| raft.snapshot(now, applied, state, out));
@@ -394,7 +398,9 @@ impl Cluster {
             Effect::Respond { to, correlation, response } => {
                 let link = self.links.iter().find(|(_, end)| (end.0, end.1) == (at, to));
                 let Some(((node, conn), (_, _, incarnation, _))) = link else { return };
-                let (node, incarnation, conn) = (*node, *incarnation, *conn);
+                let node = *node;
+                let incarnation = *incarnation;
+                let conn = *conn;
                 let input = Input::Response { conn, correlation, response };
                 self.message(at, node, incarnation, input);
             }

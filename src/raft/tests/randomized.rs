@@ -30,7 +30,8 @@ fn run_with_faults(voters: usize, seed: u64, defects: Defects) -> Cluster {
         let count = cluster.nodes.len();
         match cluster.rng.below(40) {
             0 | 1 => {
-                let (at, power) = (cluster.rng.index(count), cluster.rng.chance(1, 2));
+                let at = cluster.rng.index(count);
+                let power = cluster.rng.chance(1, 2);
                 cluster.crash(at, power);
             }
             2..=8 => {
@@ -40,7 +41,8 @@ fn run_with_faults(voters: usize, seed: u64, defects: Defects) -> Cluster {
                 }
             }
             9 => {
-                let (a, b) = (cluster.rng.index(count), cluster.rng.index(count));
+                let a = cluster.rng.index(count);
+                let b = cluster.rng.index(count);
                 cluster.cut[a][b] = true;
             }
             10 => {
@@ -96,7 +98,8 @@ fn converges(cluster: &mut Cluster) -> Result<(), String> {
 
 #[test]
 fn quorums_of_one_three_and_five_survive_random_faults_and_converge() {
-    let (mut committed, mut loaded) = (0, 0);
+    let mut committed = 0;
+    let mut loaded = 0;
     for seed in 0..120 {
         let voters = [1, 3, 5][usize::try_from(seed % 3).unwrap()];
         let mut cluster = run_with_faults(voters, seed, Defects::NONE);

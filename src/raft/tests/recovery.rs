@@ -41,7 +41,8 @@ fn follower(at: i32) -> Election {
 }
 
 fn start(disk: &Survived, voter: bool) -> (Raft, Effects) {
-    let (config, mut out) = (server(0, 3, Defects::NONE), Effects::new());
+    let config = server(0, 3, Defects::NONE);
+    let mut out = Effects::new();
     let me = if voter { key(0, 0) } else { key(7, 0) };
     let raft = Raft::start(&config, me, Rng::from_number(1), now(), disk, LOG, &mut out);
     (raft, out)
@@ -181,7 +182,8 @@ fn a_snapshot_round_trips_and_a_flipped_bit_is_detected() {
 
 #[test]
 fn another_directory_is_another_replica() {
-    let (config, mut out) = (server(0, 3, Defects::NONE), Effects::new());
+    let config = server(0, 3, Defects::NONE);
+    let mut out = Effects::new();
     let me = ReplicaKey { directory: Uuid([9; 4]), ..key(0, 0) };
     let disk = Survived::default();
     let raft = Raft::start(&config, me, Rng::from_number(1), now(), &disk, LOG, &mut out);
@@ -194,7 +196,8 @@ fn the_log_agrees_with_a_plain_list_under_any_operations() {
         let mut rng = Rng::from_number(seed);
         let mut log = QuorumLog::new(LOG, LogPoint::default());
         let mut plain: Vec<Entry> = Vec::new();
-        let (mut start, mut out) = (LogPoint::default(), Effects::new());
+        let mut start = LogPoint::default();
+        let mut out = Effects::new();
         let mut newest = 1;
         for _ in 0..400 {
             let end = plain.last().map_or(start.offset, |entry| entry.last.next());
@@ -240,7 +243,8 @@ fn a_flush_does_not_cover_records_truncated_since() {
         [|log, out| log.truncate(Offset(1), out), |log, out| log.reset(point(1, 1), out)];
     // In epoch 1, the new batch is identical to the removed one.
     for (cut, epoch) in cuts.into_iter().flat_map(|cut| [(cut, 1), (cut, 2)]) {
-        let (mut log, mut out) = (QuorumLog::new(LOG, LogPoint::default()), Effects::new());
+        let mut log = QuorumLog::new(LOG, LogPoint::default());
+        let mut out = Effects::new();
         log.append(entry(0, 1, 1), &mut out);
         log.append(entry(1, 1, 1), &mut out);
         log.flush(&mut out);

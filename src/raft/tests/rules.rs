@@ -53,8 +53,8 @@ fn a_vote_needs_the_right_voter_and_a_known_candidate() {
         (key(0, 0), key(1, 7), ErrorCode::InconsistentVoterSet),
         (key(0, 0), key(1, 0), ErrorCode::None),
     ] {
-        let (last, pre_vote) = (point(0, 0), true);
-        let request = VoteRequest { epoch: epoch(0), candidate, voter, last, pre_vote };
+        let last = point(0, 0);
+        let request = VoteRequest { epoch: epoch(0), candidate, voter, last, pre_vote: true };
         let [Response::Vote(response)] = &call(&mut raft, &Request::Vote(request))[..] else {
             panic!("expected one response")
         };
@@ -140,7 +140,8 @@ fn a_leader_alone_leads_once_its_first_record_is_durable() {
 
 #[test]
 fn a_node_takes_a_snapshot_whenever_its_log_has_grown_enough_and_drops_the_log_below() {
-    let (mut raft, state) = (leading(1, Defects::NONE), || Bytes::from_static(b"state"));
+    let mut raft = leading(1, Defects::NONE);
+    let state = || Bytes::from_static(b"state");
     let enough = usize::try_from(raft.server.quorum.snapshot_bytes).unwrap();
     for (size, expected) in [(1, false), (enough, true), (1, false), (enough, true)] {
         let mut out = Effects::new();
@@ -189,7 +190,8 @@ fn an_append_is_one_batch_and_one_flush_at_a_time() {
 
 /// Returns a leader of epoch 2 with a record of epoch 1 at offset 0, which node 1 has fetched.
 fn with_an_older_record(defects: Defects) -> Raft {
-    let (mut raft, mut out) = (leading(3, defects), Effects::new());
+    let mut raft = leading(3, defects);
+    let mut out = Effects::new();
     settle(&mut raft);
     raft.become_resigned(now(), Vec::new(), &mut out);
     raft.become_prospective(now(), &mut out);
@@ -307,7 +309,8 @@ fn a_delayed_copy_of_a_fetch_does_not_replace_a_newer_one() {
     let mut raft = leading(3, Defects::NONE);
     settle(&mut raft);
     let request = fetch_request(9, 1, point(1, 1), 0);
-    let (from, mut out) = (ConnId::inbound(5), Effects::new());
+    let from = ConnId::inbound(5);
+    let mut out = Effects::new();
     raft.on_request(now(), from, CorrelationId(2), &request, &mut out);
     raft.on_request(now(), from, CorrelationId(1), &request, &mut out);
     raft.closed(now(), ConnId::inbound(6), &mut out);

@@ -42,14 +42,15 @@ fn requests_vote(raft: &mut Raft, ahead: i32, pre_vote: bool, out: &mut Effects)
 }
 
 fn begins(raft: &mut Raft, ahead: i32, out: &mut Effects) {
-    let (epoch, voter) = (epoch(raft.epoch().0 + ahead), key(0, 0));
+    let epoch = epoch(raft.epoch().0 + ahead);
+    let voter = key(0, 0);
     let begin = BeginQuorumEpochRequest { epoch, leader: NodeId(2), voter };
     request(raft, &Request::BeginQuorumEpoch(begin), out);
 }
 
 fn ends(raft: &mut Raft, ahead: i32, out: &mut Effects) {
-    let (epoch, preferred) = (epoch(raft.epoch().0 + ahead), Vec::new());
-    let end = EndQuorumEpochRequest { epoch, leader: NodeId(2), preferred };
+    let epoch = epoch(raft.epoch().0 + ahead);
+    let end = EndQuorumEpochRequest { epoch, leader: NodeId(2), preferred: Vec::new() };
     request(raft, &Request::EndQuorumEpoch(end), out);
 }
 
@@ -120,7 +121,8 @@ fn starts() -> [(&'static str, Raft); 8] {
 }
 
 fn observers() -> [(&'static str, Raft); 2] {
-    let (config, mut out) = (server(7, 3, Defects::NONE), Effects::new());
+    let config = server(7, 3, Defects::NONE);
+    let mut out = Effects::new();
     let disk = Survived::default();
     let seeking = Raft::start(&config, key(7, 0), Rng::from_number(1), now(), &disk, LOG, &mut out);
     let mut follower = seeking.clone();

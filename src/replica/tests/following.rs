@@ -81,7 +81,8 @@ fn a_tail_that_the_leader_cannot_compare_any_more_is_kept_only_if_it_is_committe
         let sent = Builder::new().producer(ProducerId(1), ProducerEpoch(0), 0);
         let mut sent = sent.transactional();
         sent.append(Timestamp(5), None, Some(b"a"));
-        let (ctx, mut out) = (b1.ctx(&world), Effects::new());
+        let ctx = b1.ctx(&world);
+        let mut out = Effects::new();
         b1.replica.append(&ctx, Acks::All, &sent.build(), &mut out).unwrap();
         b1.settle(out);
         if committed {

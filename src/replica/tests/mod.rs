@@ -192,7 +192,8 @@ impl Host {
         world: &World,
         call: impl FnOnce(&mut Replica, &Context<'_>, &mut Effects) -> T,
     ) -> T {
-        let (ctx, mut out) = (self.ctx(world), Effects::new());
+        let ctx = self.ctx(world);
+        let mut out = Effects::new();
         let result = call(&mut self.replica, &ctx, &mut out);
         self.settle(out);
         result

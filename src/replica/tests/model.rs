@@ -304,7 +304,10 @@ impl Model {
 
 #[test]
 fn every_isr_member_keeps_committed_records() {
-    let (mut committed, mut elections, mut joins, mut truncations) = (0, 0, 0, 0);
+    let mut committed = 0;
+    let mut elections = 0;
+    let mut joins = 0;
+    let mut truncations = 0;
     for seed in 0..200 {
         let mut model = Model::new(seed, Defects::NONE);
         assert_eq!(model.run(1_500), None, "seed {seed}");

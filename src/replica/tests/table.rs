@@ -107,7 +107,8 @@ fn the_transition_table_is_known() {
             let mut host = start.clone();
             trigger(&world, &mut host);
             if describe(&host) != describe(&start) || !host.notes.is_empty() {
-                let (now, notes) = (describe(&host), event_names(&host));
+                let now = describe(&host);
+                let notes = event_names(&host);
                 writeln!(table, "  {event:<32} -> {now}; {notes}")
                     .expect("writing to a String cannot fail");
             }

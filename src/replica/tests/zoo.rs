@@ -186,7 +186,8 @@ fn diverging_fetch_counts() {
         b1.put(&world, "a");
         b2.catch_up(&world, &mut b1);
         let mut longer = b3.next_fetch(&world).unwrap();
-        (longer.fetch_offset, longer.last_fetched_epoch) = (Offset(5), LeaderEpoch(0));
+        longer.fetch_offset = Offset(5);
+        longer.last_fetched_epoch = LeaderEpoch(0);
         let response = b1.serve(&world, (b3.node, b3.epoch), &longer);
         assert!(response.diverging.is_some());
         assert_eq!(b1.hw(), hw);

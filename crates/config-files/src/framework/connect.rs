@@ -60,7 +60,8 @@ pub fn connector_prefix(key: &str) -> Option<&str> {
 }
 
 pub fn read(application: &Application<'_>) -> Result<Vec<Found>, Error> {
-    let (mut workers, mut connectors) = (Vec::new(), Vec::new());
+    let mut workers = Vec::new();
+    let mut connectors = Vec::new();
     for source in application.sources {
         let before = connectors.len();
         let keys = source.pairs().count();
@@ -291,7 +292,8 @@ impl<'a> Unit<'a> {
                         let reason = "is not a known number";
                         found.unread(&property.location.origin, &property.written, reason);
                     }
-                    (topic.replicas, topic.origin) = (count, property.location.origin.clone());
+                    topic.replicas = count;
+                    topic.origin = property.location.origin.clone();
                     found.replica_locations.insert(name.to_owned(), property.location.clone());
                 }
                 "topic" | "file.filename" | "include" | "exclude" => {}

@@ -122,7 +122,8 @@ fn setting(name: &str) -> Option<&'static str> {
 /// Converts the name or number of an enum's member to librdkafka's value.
 fn convert(property: &mut Property) {
     let written = &property.key[name_start(&property.key)..];
-    let (Some(name), Value::Text(text)) = (setting(written), &mut property.value) else { return };
+    let Some(name) = setting(written) else { return };
+    let Value::Text(text) = &mut property.value else { return };
     if !written.contains('.') && !property.written.ends_with("acks") {
         property.location.spelling = Spelling::Pascal;
     }

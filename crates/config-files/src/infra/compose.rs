@@ -180,7 +180,8 @@ fn apply(
     if let Some(node) = service.get(&["command"]).or(service.get(&["entrypoint"])) {
         let words = items(service, "entrypoint").iter().chain(items(service, "command"));
         let words: Vec<&str> = words.filter_map(|it| it.text.as_deref()).collect();
-        let (key, value) = (path(service, &node.key), values.expand(&words.join(" "))?);
+        let key = path(service, &node.key);
+        let value = values.expand(&words.join(" "))?;
         container.script = Some(Pair { key, value, location: node.location.clone() });
     }
     let properties = container.service.get_or_insert_default();
@@ -220,7 +221,8 @@ fn environment(
     let Addition { under, key: template, syntax, is_string, .. } = variable_addition(service);
     for node in &parent.children {
         let mut location = Location { syntax, is_string, ..node.location.clone() };
-        let (mut key, mut value) = (node.key.as_str(), node.text.as_deref());
+        let mut key = node.key.as_str();
+        let mut value = node.text.as_deref();
         if parent.is_list {
             let text = value.unwrap_or_default();
             (key, value) = text.split_once('=').map_or((text, None), |(a, b)| (a, Some(b)));

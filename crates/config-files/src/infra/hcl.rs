@@ -118,7 +118,8 @@ impl HclFile {
     /// Returns the location of a key, which can be replaced if it has one line to itself.
     fn key_location(&self, key: &impl Span, value: &Expression) -> Location {
         let prefix = || {
-            let (key, value) = (key.span()?, value.span()?);
+            let key = key.span()?;
+            let value = value.span()?;
             let line = self.line(key.start);
             let end = self.line_starts.get(line).copied().unwrap_or(self.text.len());
             let before = self.text.get(self.line_starts[line - 1]..key.start)?;

@@ -316,7 +316,8 @@ fn settings(levels: &[&Values<'_>], is_old: bool, reader: &mut Reader<'_>) -> Re
     for old in OLD_VALUES.iter().filter(|_| uses_variables) {
         if let Some(mut pair) = values.field(old.key).or(old.default.map(default)) {
             // An underscore keeps Helm from converting a number to floating point.
-            (pair.value, pair.location.is_string) = (pair.value.replace('_', ""), true);
+            pair.value = pair.value.replace('_', "");
+            pair.location.is_string = true;
             reader.set(&Scope::Broker, old.name, &pair);
         }
     }
@@ -376,7 +377,8 @@ fn provisioning(values: &Values<'_>, reader: &mut Reader<'_>) -> Result<(), Erro
             .found
             .replica_locations
             .insert(name.clone(), location_of(node, &under, "replicationFactor"));
-        let (scope, under) = (Scope::Topic(name), under + ".config");
+        let scope = Scope::Topic(name);
+        let under = under + ".config";
         reader.mapping(&scope, node.get(&["config"]), &under);
         reader.found.additions.push(addition(scope, &node.location, &under));
     }

@@ -82,8 +82,8 @@ fn data(map: &Node) -> impl Iterator<Item = Pair> {
         pair.location.is_string = true;
         pair.location.path = Some(KeyPath { under: "data".to_owned(), key: entry.key.clone() });
         if kind(map) == "Secret" {
-            (pair.value, pair.location) =
-                (format!("${{{}}}", pair.key), Location::of(pair.location.origin));
+            pair.value = format!("${{{}}}", pair.key);
+            pair.location = Location::of(pair.location.origin);
         }
         Some(pair)
     })
@@ -128,7 +128,8 @@ pub fn read<'a>(
                 let script = Some(Pair { key, value: text, location: entry.location.clone() });
                 containers.push(Container { script, ..container.clone() });
             } else if !maps.used.contains(&entry.location.origin) && !entry.key.ends_with(".sh") {
-                let (name, file) = (entry.key.clone(), file(map).into());
+                let name = entry.key.clone();
+                let file = file(map).into();
                 embedded.push(Embedded { name, file, first_line: entry.text_line, text });
             }
         }
@@ -242,7 +243,8 @@ impl<'a> Maps<'a> {
                     let words =
                         children(node, &["command"]).iter().chain(children(node, &["args"]));
                     let words: Vec<&str> = words.filter_map(|it| it.text.as_deref()).collect();
-                    let (key, location) = (format!("{under}.{}", last.key), last.location.clone());
+                    let key = format!("{under}.{}", last.key);
+                    let location = last.location.clone();
                     it.script = Some(Pair { key, value: words.join(" "), location });
                 }
                 if !is_init {
@@ -308,8 +310,8 @@ impl<'a> Maps<'a> {
             {
                 self.files.consume(file(node), entry.value.len())?;
                 self.used.insert(map.location.origin.clone());
-                (pair.value, pair.location) =
-                    (entry.value, Location { is_string: true, ..entry.location });
+                pair.value = entry.value;
+                pair.location = Location { is_string: true, ..entry.location };
             }
             variables.insert(pair.key.clone(), pair);
         }

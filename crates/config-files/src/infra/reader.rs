@@ -160,7 +160,8 @@ impl<'a> Reader<'a> {
             self.found.unread_pair(&fields.name, "is not a topic name");
             return Ok(None);
         };
-        (topic.partitions, topic.replicas) = (partitions, replicas);
+        topic.partitions = partitions;
+        topic.replicas = replicas;
         if let Some(pair) = &fields.replicas {
             self.found.replica_locations.insert(name.clone(), pair.location.clone());
         }

@@ -16,7 +16,9 @@ const CLIENTS: &str = "KafkaConnect KafkaConnector KafkaMirrorMaker KafkaMirrorM
 const FOREIGN: &str = "Kafka KafkaCluster KafkaTopic";
 
 pub fn read(files: &Files<'_>) -> Result<Vec<Found>, Error> {
-    let (mut all, mut kafkas, mut others) = (Vec::new(), Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut kafkas = Vec::new();
+    let mut others = Vec::new();
     for resource in kubernetes::resources(files) {
         let api = resource.text_at(&["apiVersion"]).unwrap_or("strimzi");
         let mut unread = |format, reason| {
@@ -66,7 +68,8 @@ fn match_rank(kafka: &Node, resource: &Node) -> Option<u8> {
     let path = ["metadata", "namespace"];
     let matches = label(resource).is_none_or(|it| it == name(kafka))
         && kafka.text_at(&path).zip(resource.text_at(&path)).is_none_or(|(a, b)| a == b);
-    let (a, b) = (file(kafka), file(resource));
+    let a = file(kafka);
+    let b = file(resource);
     matches.then(|| u8::from(a == b) + u8::from(directory(a) == directory(b)))
 }
 
@@ -148,8 +151,8 @@ fn topic(resource: &Node, spec: &Node, reader: &mut Reader<'_>) -> Result<(), Er
         let message = "the KafkaTopic has no name";
         return Err(Error::at(&resource.location.origin, message, "set metadata.name"));
     };
-    let (partitions, replicas) =
-        (field(spec, "spec", "partitions"), field(spec, "spec", "replicas"));
+    let partitions = field(spec, "spec", "partitions");
+    let replicas = field(spec, "spec", "replicas");
     if let Some(name) = reader.topic(&TopicFields { name, partitions, replicas })? {
         reader.found.replica_locations.insert(name.clone(), location_of(spec, "spec", "replicas"));
         let scope = Scope::Topic(name);

@@ -110,7 +110,8 @@ fn module<'a>(sources: &[&'a HclFile], files: &'a Files<'a>) -> Result<Vec<Found
         reader
     };
     let has_cluster = resources.iter().any(|it| it.kind == "aws_msk_cluster");
-    let (mut all, mut topics) = (Vec::new(), BTreeMap::new());
+    let mut all = Vec::new();
+    let mut topics = BTreeMap::new();
     for it in &resources {
         let source = it.block.body.get_attribute("source").filter(|_| it.kind == "module");
         let source = source.and_then(|it| it.value.as_str()).unwrap_or_default();

@@ -24,7 +24,8 @@ fn client_of(name: &str) -> Option<Scope> {
 /// Returns the settings that all of a binder's producers or consumers share.
 /// Source: `KafkaBinderConfigurationProperties.mergedConsumerConfiguration` and its counterpart.
 fn merged(binding: &Binding<'_>, role: &Scope) -> Found {
-    let (mut found, view) = (Found::new("", Format::Spring), &binding.view);
+    let mut found = Found::new("", Format::Spring);
+    let view = &binding.view;
     boot::apply(&mut found, &Scope::Clients, view);
     boot::apply(&mut found, role, view);
     set(&mut found, &Scope::Clients, "bootstrap.servers", binding.of_binder("brokers"), Kind::Text);
@@ -82,7 +83,8 @@ pub fn client(found: &mut Found, binding: &Binding<'_>, role: &Scope) {
 /// Source: `BindingUtils.createProducerConfigs`, `KafkaProducerProperties`, and `requiredAcks` in
 /// `KafkaBinderConfigurationProperties`.
 fn producer_defaults(found: &mut Found, binding: &Binding<'_>, parents: &[String]) {
-    let (role, view) = (&Scope::Producer, &binding.view);
+    let role = &Scope::Producer;
+    let view = &binding.view;
     found.set_default(Scope::Producer, "acks", "1", FRAMEWORK);
     found.set_default(Scope::Producer, "linger.ms", "0", FRAMEWORK);
     set(found, role, "acks", binding.of_binder("required-acks"), Kind::Text);
@@ -96,7 +98,8 @@ fn producer_defaults(found: &mut Found, binding: &Binding<'_>, parents: &[String
 
 /// Source: `BindingUtils.createConsumerConfigs` and `KafkaMessageChannelBinder`.
 fn consumer_defaults(found: &mut Found, binding: &Binding<'_>, parents: &[String]) {
-    let (role, view) = (&Scope::Consumer, &binding.view);
+    let role = &Scope::Consumer;
+    let view = &binding.view;
     let group = binding.common("group");
     let start = if group.is_some() { "earliest" } else { "latest" };
     found.set_default(Scope::Consumer, "auto.offset.reset", start, FRAMEWORK);
@@ -131,7 +134,8 @@ fn consumer_defaults(found: &mut Found, binding: &Binding<'_>, parents: &[String
 /// Adds the Kafka Streams application of a function. Source:
 /// `KafkaStreamsBinderSupportAutoConfiguration` and `AbstractKafkaStreamsBinderProcessor`.
 pub fn streams(found: &mut Found, binding: &Binding<'_>) {
-    let (scope, view) = (&Scope::Streams, &binding.view);
+    let scope = &Scope::Streams;
+    let view = &binding.view;
     found.roles.insert(Scope::Streams);
     boot::apply(found, &Scope::Clients, view);
     set(found, scope, "replication.factor", binding.of_binder("replication-factor"), Kind::Text);
@@ -177,7 +181,8 @@ fn count(found: &mut Found, property: Option<&Property>) -> Option<u32> {
 
 /// Adds the topics of a binding, as the binder creates them. Source: `KafkaTopicProvisioner`.
 pub fn topics(found: &mut Found, binding: &Binding<'_>, role: &Scope) {
-    let (view, parents) = (&binding.view, binding.extended(role));
+    let view = &binding.view;
+    let parents = binding.extended(role);
     let is_pattern = is(view.last(&parents, "destination-is-pattern"), true);
     let creates = !is(binding.of_binder("auto-create-topics"), false) && !is_pattern;
     let factor = view.last(&parents, "topic.replication-factor");

@@ -100,7 +100,8 @@ impl<'a> Binding<'a> {
         let roles = roles.filter_map(|(role, has)| has.then_some(role)).collect();
         let function =
             full.rsplit_once("-in-").or(full.rsplit_once("-out-")).map_or(full, |it| it.0);
-        let (name, function) = (name.to_owned(), function.to_owned());
+        let name = name.to_owned();
+        let function = function.to_owned();
         Self { name, function, roles, binder: None, root: KAFKA, view: view.clone() }
     }
 

@@ -28,7 +28,9 @@ impl Document {
             let key = if is_variables { path(&of_variable(&pair.key)) } else { path(&pair.key) };
             match key.rsplit_once('.').filter(|it| it.1.parse::<u32>().is_ok()) {
                 Some((list, _)) => controls.entry(list.to_owned()).or_default().push(pair.clone()),
-                None => drop(controls.insert(key, vec![pair.clone()])),
+                None => {
+                    controls.insert(key, vec![pair.clone()]);
+                }
             }
         }
         Self { pairs, is_variables, is_unordered: false, controls }

@@ -409,7 +409,8 @@ impl Tree<'_> {
                 let message = "the profile expression is too long";
                 return Err(Error::at(&pair.location.origin, message, "use a profile group"));
             }
-            let (path, parent) = (path.clone(), Some(parent));
+            let path = path.clone();
+            let parent = Some(parent);
             self.nodes.push(Node { document, path, parent, is_variant, ..Node::default() });
         }
         self.loaded.insert(path);

@@ -419,7 +419,9 @@ impl<'a> Connection<'a> {
     fn receive(&mut self) -> io::Result<Message> {
         let message = Message::read(&mut self.server)?;
         match message.kind {
-            kind if backend::ACKNOWLEDGMENTS.contains(&kind) => drop(self.pending.pop_front()),
+            kind if backend::ACKNOWLEDGMENTS.contains(&kind) => {
+                self.pending.pop_front();
+            }
             backend::ERROR => {
                 self.skipping = true;
                 self.tracker.fail(message.error_field(b'C'), false);

@@ -145,14 +145,17 @@ fn replace(schema: &Value, keyword: &str, part: &Value) -> Value {
 }
 
 fn merge(target: &mut Value, part: &Value) {
-    let (Value::Object(target), Value::Object(part)) = (target, part) else { return };
+    let Value::Object(target) = target else { return };
+    let Value::Object(part) = part else { return };
     for (key, value) in part {
         match target.get_mut(key) {
             Some(Value::Array(list)) if key == "required" || key == "allOf" => {
                 list.extend_from_slice(items(value))
             }
             Some(existing) => merge(existing, value),
-            None => drop(target.insert(key.clone(), value.clone())),
+            None => {
+                target.insert(key.clone(), value.clone());
+            }
         }
     }
 }

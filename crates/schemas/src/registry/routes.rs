@@ -254,7 +254,9 @@ impl SettingRoute {
         match request.method {
             "GET" if is_set || request.flag("defaultToGlobal") => {}
             "GET" => return Err(self.unset.with(unset)),
-            "DELETE" if is_set => drop(setting.remove(subject)),
+            "DELETE" if is_set => {
+                setting.remove(subject);
+            }
             "DELETE" => return Err(Code::SUBJECT_NOT_FOUND.with(unset)),
             "PUT" if !is_set && setting.len() >= REGISTRY_ENTRIES => return Err(full()),
             "PUT" => {

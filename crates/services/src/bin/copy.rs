@@ -86,7 +86,8 @@ mod tests {
         Simulation::of(SCENARIO)
             .processor("copier", move |setup| copier(Copier { output: setup.output() }))
             .expect_output("copier", |record| {
-                let (key, value) = (record.key.clone(), record.value.clone());
+                let key = record.key.clone();
+                let value = record.value.clone();
                 vec![keyed(key.expect("orders have keys"), value.expect("orders have values"))]
             })
             .feed("orders", Orders::default())

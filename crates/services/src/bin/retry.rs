@@ -18,8 +18,8 @@ use seedlog_runtime::args::{ProcessorArgs, exit_code};
 use seedlog_runtime::{Redis, Service, Topics};
 
 fn pipeline() -> Retry {
-    let (format, schedule) = (Format::json(), Schedule::default());
-    Retry { name: "mail".into(), output: "handled".into(), format, schedule }
+    let format = Format::json();
+    Retry { name: "mail".into(), output: "handled".into(), format, schedule: Schedule::default() }
 }
 
 /// Handles the messages in the topic `mail`, with three retry topics and a dead-letter topic.
@@ -82,11 +82,15 @@ mod tests {
             let Message { id, fails, .. } =
                 Format::json().decode(value).map_err(|_| "malformed message")?;
             match &**visible.topic {
-                "mail" => drop(self.sent.insert(id, fails)),
+                "mail" => {
+                    self.sent.insert(id, fails);
+                }
                 "mail-dlt" if fails <= Schedule::default().retries => {
                     return Err(format!("{id} was dead-lettered before {fails} attempts"));
                 }
-                "mail-dlt" | "handled" => drop(self.settled.insert(id)),
+                "mail-dlt" | "handled" => {
+                    self.settled.insert(id);
+                }
                 _ => {}
             }
             Ok(())

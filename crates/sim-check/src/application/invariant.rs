@@ -114,7 +114,8 @@ impl fmt::Debug for Invariants {
 
 impl Invariants {
     pub fn add(&mut self, invariant: Box<dyn Invariant>) {
-        let (name, check) = (invariant.name().into(), invariant.promise());
+        let name = invariant.name().into();
+        let check = invariant.promise();
         self.follows_replication |= invariant.follows_replication();
         self.all.push(Entry { name, check, judged: invariant.judged(), invariant });
     }

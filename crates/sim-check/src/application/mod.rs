@@ -166,7 +166,8 @@ impl Checkers {
             }
             for record in &records(&batch.bytes).unwrap_or_default() {
                 is_new = true;
-                let (partition, at) = (id.partition, checks.now());
+                let partition = id.partition;
+                let at = checks.now();
                 let visible = Visible { topic, partition, record, at };
                 if !checks.issues.has_excused(is_lost) {
                     applications.pipelines.visible(&visible, header.producer_id, checks);

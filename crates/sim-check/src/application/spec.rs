@@ -245,7 +245,8 @@ impl WatchedApp {
     /// allows.
     fn check_output(&mut self, visible: &Visible<'_>, checks: &mut CheckResults) {
         let Visible { topic, record, .. } = *visible;
-        let (key, value) = (record.key.clone(), record.value.clone());
+        let key = record.key.clone();
+        let value = record.value.clone();
         let output = Output { topic: topic.clone(), key, value };
         let here = position_of(visible);
         let count = self.outputs.entry(output.clone()).or_default();

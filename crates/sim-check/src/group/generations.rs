@@ -137,7 +137,8 @@ impl Generations {
                 || (known.generation == round.generation && known.given == round.given)
         });
         checks.expect(Check::EpochsMonotone, holds, || {
-            let (old, new) = (known.map_or(0, |known| known.generation), round.generation);
+            let old = known.map_or(0, |known| known.generation);
+            let new = round.generation;
             if old == new {
                 detail!(
                     [group(&group)],
@@ -281,12 +282,17 @@ fn round(value: &[u8]) -> Result<Round, Corrupt> {
     }
     let _protocol_type = value.string()?;
     let generation = value.i32()?;
-    let (_protocol, _leader, _since) = (value.nullable()?, value.nullable()?, value.i64()?);
+    let _protocol = value.nullable()?;
+    let _leader = value.nullable()?;
+    let _since = value.i64()?;
     let mut given = BTreeMap::new();
     for _ in 0..value.length()? {
-        let (member, instance) = (value.string()?, value.nullable()?);
-        let (_client, _host) = (value.string()?, value.string()?);
-        let (_rebalance, _session) = (value.i32()?, value.i32()?);
+        let member = value.string()?;
+        let instance = value.nullable()?;
+        let _client = value.string()?;
+        let _host = value.string()?;
+        let _rebalance = value.i32()?;
+        let _session = value.i32()?;
         let _subscription = value.blob()?;
         given.insert(instance.unwrap_or(member), value.blob()?);
     }

@@ -264,8 +264,8 @@ impl Membership {
                     holds: BTreeSet::new(),
                 });
                 view.member = Arc::clone(&metadata.member);
-                (view.generation, view.has_stale_assignment) =
-                    (metadata.generation, has_stale_assignment);
+                view.generation = metadata.generation;
+                view.has_stale_assignment = has_stale_assignment;
                 view.holds.extend(partitions.iter().cloned());
                 let Some(checks) = checks else { return };
                 for partition in partitions {

@@ -188,7 +188,8 @@ impl Checkers {
         closed: Option<&Closed>,
     ) {
         self.groups.epochs.written(shard.partition, batch);
-        let (offsets, event) = (&mut self.groups.offsets, self.checks.event());
+        let offsets = &mut self.groups.offsets;
+        let event = self.checks.event();
         match closed {
             Some(closed) => {
                 let moves = offsets.closed(shard.partition, closed, event);

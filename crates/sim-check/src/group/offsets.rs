@@ -137,7 +137,9 @@ fn read(key: &[u8], value: Option<&[u8]>) -> Result<Option<(Key, Offset)>, Corru
     if !matches!(key.i16()?, 0 | 1) {
         return Ok(None);
     }
-    let (group, topic, partition) = (key.string()?, key.string()?, key.i32()?);
+    let group = key.string()?;
+    let topic = key.string()?;
+    let partition = key.i32()?;
     if is_fuzz_client(&group) {
         return Ok(None);
     }

@@ -92,12 +92,20 @@ impl Cluster {
                 let name = LogName::Partition { topic: (*name).into(), id: *id };
                 script.effect(node, Effect::Create { log: *log, name: Arc::new(name) });
             }
-            let (leader_epoch, start) = (LeaderEpoch(0), Offset::ZERO);
-            script.note(B1, Event::LeaderStarted { partition: *id, leader_epoch, start });
+            let leader_epoch = LeaderEpoch(0);
+            script.note(
+                B1,
+                Event::LeaderStarted { partition: *id, leader_epoch, start: Offset::ZERO },
+            );
         }
         script.expect_nothing();
-        let (ends, state) = (BTreeMap::new(), TransactionState::Empty);
-        Cluster { script, ends, state, producer: PRODUCER, term: LeaderEpoch(0) }
+        Cluster {
+            script,
+            ends: BTreeMap::new(),
+            state: TransactionState::Empty,
+            producer: PRODUCER,
+            term: LeaderEpoch(0),
+        }
     }
 
     /// Returns the log end offset of a partition.
@@ -113,7 +121,8 @@ impl Cluster {
         let last = BatchHeader::parse(&batch).unwrap().last_offset();
         let log = LOGS.iter().find(|(other, ..)| *other == id).unwrap().2;
         for node in [B1, B2, B3] {
-            let (base, batch) = (Offset(base), batch.clone());
+            let base = Offset(base);
+            let batch = batch.clone();
             self.script.effect(node, Effect::Append { log, base, batch });
         }
         self.ends.insert(id, last.0 + 1);
@@ -122,7 +131,8 @@ impl Cluster {
 
     /// Commits all records of a partition.
     pub fn commit(&mut self, id: PartitionId) {
-        let (leader_epoch, offset) = (LeaderEpoch(0), Offset(self.end(id)));
+        let leader_epoch = LeaderEpoch(0);
+        let offset = Offset(self.end(id));
         let watermark = Event::HighWatermark { partition: id, leader_epoch, offset, leads: true };
         self.script.note(B1, watermark);
     }

@@ -27,7 +27,8 @@ fn left(batch: &Bytes, all: bool, horizon: Option<i64>) -> Bytes {
 
 impl Script {
     fn compacts(&mut self, node: NodeId, range: Range<i64>, batches: &[Bytes]) {
-        let (from, to) = (Offset(range.start), Offset(range.end));
+        let from = Offset(range.start);
+        let to = Offset(range.end);
         self.effect(node, Effect::Rewrite { log: DATA, from, to, batches: batches.into() });
     }
 }
@@ -260,7 +261,8 @@ fn deleted_records_may_differ() {
 
 #[test]
 fn a_second_copy_that_a_follower_has_compacted_away_can_be_read_from_the_leader() {
-    let (twice, other) = (records(1, 1)[0], records(2, 1)[0]);
+    let twice = records(1, 1)[0];
+    let other = records(2, 1)[0];
     for (read, expected) in [(twice, &[][..]), (other, &["J1"])] {
         let mut t = Script::new();
         t.checkers.settings.promises.no_duplicates = false;

@@ -418,12 +418,14 @@ fn commit_arrives(t: &mut Cluster, member: &str, generation: i32) {
     let committer =
         Committer { group: "g".into(), member: member.into(), instance: None, generation };
     let request = OffsetCommitRequest { committer, partitions: Vec::new() };
-    let (from, correlation) = (ConnId(1), CorrelationId(1));
+    let from = ConnId(1);
+    let correlation = CorrelationId(1);
     t.checkers.requested(B1, from, correlation, &Arc::new(Request::OffsetCommit(request)));
 }
 
 fn respond_to_commit(t: &mut Cluster, error: ErrorCode) {
-    let (to, correlation) = (ConnId(1), CorrelationId(1));
+    let to = ConnId(1);
+    let correlation = CorrelationId(1);
     let partitions = vec![(TopicRef::Name("orders".into()), 0, error)];
     let response = Response::OffsetCommit(OffsetCommitResponse { partitions });
     t.effect(B1, Effect::Respond { to, correlation, response: Arc::new(response) });
@@ -442,7 +444,8 @@ fn g4_commit_from_a_fenced_member_is_accepted() {
 
 #[test]
 fn g4_commit_may_use_the_epoch_of_a_join_that_is_reported_later() {
-    let (alone, old) = (&[("b", 1, &[0][..])][..], &[("a", 1, &[][..]), ("b", 1, &[0])][..]);
+    let alone = &[("b", 1, &[0][..])][..];
+    let old = &[("a", 1, &[][..]), ("b", 1, &[0])][..];
     let new = &[("a", 2, &[][..]), ("b", 1, &[0])][..];
     for (first, then, codes) in [(alone, old, &[][..]), (alone, new, &["G4"]), (old, new, &["G4"])]
     {
@@ -549,7 +552,8 @@ fn g6_an_owned_partitions_offset_is_removed() {
 }
 
 fn fetch_offset(t: &mut Cluster, correlation: u32, response: Option<i64>) {
-    let (from, correlation) = (ConnId(1), CorrelationId(correlation));
+    let from = ConnId(1);
+    let correlation = CorrelationId(correlation);
     let Some(offset) = response else {
         let request = OffsetFetchRequest { groups: Vec::new(), require_stable: true };
         t.checkers.requested(B1, from, correlation, &Arc::new(Request::OffsetFetch(request)));
@@ -702,7 +706,8 @@ fn r10_epoch_decreases_or_changes_its_assignment() {
     ];
     for (records, holds) in table {
         let mut t = Cluster::new();
-        let (group, member) = ((3, "", value(5)), (8, "a", value(5)));
+        let group = (3, "", value(5));
+        let member = (8, "a", value(5));
         t.log_of_groups(&[group, (7, "a", value(0)), (6, "", value(5)), member]);
         t.expect_nothing();
         t.log_of_groups(records);
@@ -727,7 +732,8 @@ fn g2_sync_group_assignment_differs_from_the_log() {
             protocol: None,
             assignments: Vec::new(),
         };
-        let (from, correlation) = (ConnId(1), CorrelationId(1));
+        let from = ConnId(1);
+        let correlation = CorrelationId(1);
         t.checkers.requested(B1, from, correlation, &Arc::new(Request::SyncGroup(request)));
         let response = Response::SyncGroup(SyncGroupResponse {
             error: ErrorCode::None,

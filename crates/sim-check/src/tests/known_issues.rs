@@ -45,7 +45,8 @@ fn incomplete(is_applied: bool, had: bool, eligible: bool, shown: bool) -> Scrip
     if shown {
         t.checkers.show_holes();
     }
-    let (first, second) = (batch(0, 0, &records(1, 1)), batch(1, 0, &records(2, 1)));
+    let first = batch(0, 0, &records(1, 1));
+    let second = batch(1, 0, &records(2, 1));
     t.append(&[B1, B2], 0, &first);
     if had {
         t.append(&[B3], 0, &first);
@@ -93,7 +94,8 @@ fn a_replica_that_was_left_behind_does_no_harm_until_it_is_elected() {
 
 #[test]
 fn replaced_leader_commits_with_too_few_replicas() {
-    let (local, other) = (batch(0, 0, &records(1, 1)), batch(0, 1, &records(2, 1)));
+    let local = batch(0, 0, &records(1, 1));
+    let other = batch(0, 1, &records(2, 1));
     for (is_applied, view, elected_has, codes, issues) in [
         (false, &[B1, B2][..], None, &[][..], 1),
         (false, &[B1, B2], Some(&other), &[], 1),
@@ -184,12 +186,14 @@ fn ends(version: TransactionVersion, begins: bool, other: bool) -> Vec<(KnownIss
     let mut t = Cluster::new();
     let send = |t: &mut Cluster, request: Request| {
         let request = Arc::new(request);
-        let (conn, correlation) = (ConnId(1), CorrelationId(1));
+        let conn = ConnId(1);
+        let correlation = CorrelationId(1);
         let effect = Effect::Send { conn, correlation, request: Arc::clone(&request) };
         t.checkers.client_effect(None, &effect);
         request
     };
-    let (transactional_id, producer_epoch): (Arc<str>, _) = ("t".into(), ProducerEpoch(0));
+    let transactional_id: Arc<str> = "t".into();
+    let producer_epoch = ProducerEpoch(0);
     let end = send(
         &mut t,
         Request::EndTxn(EndTxnRequest {
@@ -232,13 +236,17 @@ type Offsets<'a> = (i64, &'a [i64], bool);
 
 fn commit_offsets(t: &mut Cluster, version: TransactionVersion, transactions: &[Offsets<'_>]) {
     let send = |t: &mut Cluster, request: Request| {
-        let (conn, correlation, request) = (ConnId(1), CorrelationId(1), Arc::new(request));
+        let conn = ConnId(1);
+        let correlation = CorrelationId(1);
+        let request = Arc::new(request);
         t.checkers.client_effect(None, &Effect::Send { conn, correlation, request });
     };
-    let (producer_id, producer_epoch) = (PRODUCER, ProducerEpoch(0));
+    let producer_id = PRODUCER;
+    let producer_epoch = ProducerEpoch(0);
     for &(sent, written, commit) in transactions {
         t.begin(0);
-        let (transactional_id, group) = ("t".into(), "g".into());
+        let transactional_id = "t".into();
+        let group = "g".into();
         let added = AddOffsetsToTxnRequest { transactional_id, producer_id, producer_epoch, group };
         send(t, Request::AddOffsetsToTxn(added));
         let partition = CommittedPartition {
@@ -282,7 +290,8 @@ fn offsets(version: TransactionVersion, transactions: &[Offsets<'_>]) -> Vec<(Kn
 #[test]
 fn offsets_that_join_a_later_transaction() {
     use TransactionVersion::{V1, V2};
-    let (first, aborted): (Offsets, Offsets) = ((5, &[5], true), (9, &[9], false));
+    let first: Offsets = (5, &[5], true);
+    let aborted: Offsets = (9, &[9], false);
     let known_issue = [(KnownIssue::LateCommit, 1)];
     assert_eq!(
         offsets(V1, &[first, (7, &[7, 5], true)]),

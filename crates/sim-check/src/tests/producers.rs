@@ -63,7 +63,8 @@ fn p5_producer_epoch_decreases() {
 }
 
 fn produce(batch: Bytes) -> Arc<Request> {
-    let (topic, records) = (TopicRef::Id(TOPIC), Records::Inline(vec![batch]));
+    let topic = TopicRef::Id(TOPIC);
+    let records = Records::Inline(vec![batch]);
     Arc::new(Request::Produce(ProduceRequest {
         transactional_id: None,
         version: TransactionVersion::V2,
@@ -81,7 +82,8 @@ fn refused(held: &[Bytes], sent: Bytes, later: u64) -> Vec<&'static str> {
     for (base, batch) in (0..).zip(held) {
         t.append(&[B1], base, batch);
     }
-    let (to, correlation) = (ConnId(1), CorrelationId(7));
+    let to = ConnId(1);
+    let correlation = CorrelationId(7);
     t.checkers.at(Instant::ZERO, 9);
     t.checkers.requested(B1, to, correlation, &produce(sent));
     t.checkers.at(Instant::ZERO, 9 + later);

@@ -27,7 +27,8 @@ fn k2_a_quorum_leader_without_a_committed_record() {
 fn a_replaced_quorum_leader_lacks_later_records() {
     for (epoch, late) in [(QuorumEpoch(2), true), (QuorumEpoch(4), false)] {
         let mut t = Script::new();
-        let (known, newer) = (t.metadata_end, QuorumEpoch(3));
+        let known = t.metadata_end;
+        let newer = QuorumEpoch(3);
         t.note(C1, Event::RoleChanged { epoch: newer, role: RaftRole::Leader, leader: C1 });
         t.metadata_end = known.next();
         t.metadata_batch(known, batch(known.0, 3, &records(1, 1)));
@@ -59,7 +60,8 @@ fn k4_quorum_high_watermark_decreases() {
 #[test]
 fn replaced_quorum_leader_may_advance_its_high_watermark_late_but_not_lower_it() {
     let mut t = Script::new();
-    let (known, epoch) = (t.metadata_end, QuorumEpoch(2));
+    let known = t.metadata_end;
+    let epoch = QuorumEpoch(2);
     t.note(C2, Event::RoleChanged { epoch, role: RaftRole::Leader, leader: C2 });
     t.metadata_end = known.next();
     t.metadata_batch(known, batch(known.0, 2, &records(1, 1)));

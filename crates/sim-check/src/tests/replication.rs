@@ -93,7 +93,8 @@ fn r6_replaced_leader_after_a_duplicated_alter_partition() {
     for (copies, expected) in [(2, &[][..]), (1, &["R6"])] {
         let mut t = Script::new();
         t.change(isr(&[B1]));
-        let (leader_epoch, partition_epoch) = (LeaderEpoch(0), PartitionEpoch(1));
+        let leader_epoch = LeaderEpoch(0);
+        let partition_epoch = PartitionEpoch(1);
         let new_isr = [B1, B2].map(|node| (node, epoch_of(node))).to_vec();
         let recovery = LeaderRecovery::Recovered;
         let partitions = vec![AlterPartition {
@@ -112,7 +113,8 @@ fn r6_replaced_leader_after_a_duplicated_alter_partition() {
         t.change(PartitionChange { leader: Some(B3), ..isr(&[B3]) });
         t.append(&[B3], 0, &batch(0, 2, &records(2, 1)));
         t.watermark(B3, 2, 1, true);
-        let (committed, maximal) = ([B1].into(), [B1].into());
+        let committed = [B1].into();
+        let maximal = [B1].into();
         let view = Arc::new(IsrView { leader_epoch, partition_epoch, committed, maximal });
         t.note(B1, Event::MetadataApplied { offset: t.metadata_end + -1, state: 0 });
         t.note(B1, Event::Isr { partition: P0, view });

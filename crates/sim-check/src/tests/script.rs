@@ -166,18 +166,20 @@ impl Script {
     }
 
     pub fn begins(&mut self, node: NodeId, at: i64) {
-        let (file, value) = (FileKey::LogStart(DATA), log::encode_offset(Offset(at)));
+        let file = FileKey::LogStart(DATA);
+        let value = log::encode_offset(Offset(at));
         self.effect(node, Effect::Save { file, value });
     }
 
     pub fn watermark(&mut self, node: NodeId, epoch: i32, offset: i64, leads: bool) {
-        let (leader_epoch, offset) = (LeaderEpoch(epoch), Offset(offset));
+        let leader_epoch = LeaderEpoch(epoch);
+        let offset = Offset(offset);
         self.note(node, Event::HighWatermark { partition: P0, leader_epoch, offset, leads });
     }
 
     pub fn leads(&mut self, node: NodeId, epoch: i32) {
-        let (leader_epoch, start) = (LeaderEpoch(epoch), Offset::ZERO);
-        self.note(node, Event::LeaderStarted { partition: P0, leader_epoch, start });
+        let leader_epoch = LeaderEpoch(epoch);
+        self.note(node, Event::LeaderStarted { partition: P0, leader_epoch, start: Offset::ZERO });
     }
 
     pub fn change(&mut self, change: PartitionChange) {

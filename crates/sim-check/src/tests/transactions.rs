@@ -308,7 +308,8 @@ fn t6_deleted_records_do_not_limit_the_last_stable_offset() {
 }
 
 fn respond(response: Response) -> Effect {
-    let (to, correlation) = (ConnId(0), CorrelationId(0));
+    let to = ConnId(0);
+    let correlation = CorrelationId(0);
     Effect::Respond { to, correlation, response: Arc::new(response) }
 }
 

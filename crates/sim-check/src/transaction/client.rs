@@ -340,7 +340,8 @@ impl Transaction {
         closed: &Closed,
         checks: &mut CheckResults,
     ) {
-        let (decision, marker) = (Decision::of(closed.commit), closed.marker);
+        let decision = Decision::of(closed.commit);
+        let marker = closed.marker;
         checks.expect(
             Check::MarkerAttribution,
             decision == Decision::Abort || self.requested == Some(Decision::Commit),
@@ -376,7 +377,10 @@ impl Transaction {
 
     /// T9: the reported outcome matches the markers.
     fn check_outcome(&self, id: TransactionRef, checks: &mut CheckResults) {
-        let (Some(reported), Some((end, partition, marker))) = (self.reported, self.end) else {
+        let Some(reported) = self.reported else {
+            return;
+        };
+        let Some((end, partition, marker)) = self.end else {
             return;
         };
         let (holds, reported) = match reported {

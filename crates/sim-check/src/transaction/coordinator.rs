@@ -223,8 +223,11 @@ impl CoordinatorLog {
             self.states.remove(id);
             return;
         }
-        let (producer, epoch) = (note.producer_id, note.producer_epoch);
-        let (state, offset, since) = (note.to, note.offset, checks.now());
+        let producer = note.producer_id;
+        let epoch = note.producer_epoch;
+        let state = note.to;
+        let offset = note.offset;
+        let since = checks.now();
         let written_in = note.coordinator_epoch;
         let durable = Durable { state, producer, epoch, offset, since, written_in };
         self.states.insert(Arc::clone(id), durable);

@@ -85,7 +85,8 @@ impl Fences {
         header: &BatchHeader,
         checks: &mut CheckResults,
     ) {
-        let (producer, epoch) = (header.producer_id, header.producer_epoch);
+        let producer = header.producer_id;
+        let epoch = header.producer_epoch;
         let fence = self.fence(producer, epoch);
         checks.expect(Check::Fencing, fence.is_none(), || {
             let fence = fence.map(|fence| fence.to_string()).unwrap_or_default();

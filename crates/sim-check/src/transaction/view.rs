@@ -95,7 +95,8 @@ impl PartitionTransactions {
                 self.order.push_back((batch.last, producer, open.first));
             }
         }
-        let (epoch, marker) = (header.producer_epoch, batch.last);
+        let epoch = header.producer_epoch;
+        let marker = batch.last;
         Some(Closed { producer, epoch, commit, marker, open, decided: None })
     }
 
@@ -105,7 +106,8 @@ impl PartitionTransactions {
         if !header.is_transactional() {
             return TransactionOutcome::Visible;
         }
-        let (producer, offset) = (header.producer_id, header.base_offset);
+        let producer = header.producer_id;
+        let offset = header.base_offset;
         if self.open.get(&producer).is_some_and(|open| open.first <= offset) {
             return TransactionOutcome::Undecided;
         }

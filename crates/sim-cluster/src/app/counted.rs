@@ -31,8 +31,13 @@ impl Counted {
             Delivery::ExactlyOnce => config.buffered_records,
         };
         let workers = u64::try_from(workers).expect("a usize fits u64");
-        let (noted, counted) = (Counters::default(), Counters::default());
-        Counted { group: Arc::clone(&table.group), workers, noted, counted, judged: 0 }
+        Counted {
+            group: Arc::clone(&table.group),
+            workers,
+            noted: Counters::default(),
+            counted: Counters::default(),
+            judged: 0,
+        }
     }
 
     /// Returns the name, the value and the number of events of each counter that has events.
@@ -119,17 +124,24 @@ mod tests {
     use super::*;
 
     fn check_counters(counters: Counters) -> Result<(), String> {
-        let (noted, counted) = (Counters::default(), Counters::default());
-        let mut claim = Counted { group: "g".into(), workers: 2, noted, counted, judged: 0 };
+        let noted = Counters::default();
+        let mut claim = Counted {
+            group: "g".into(),
+            workers: 2,
+            noted,
+            counted: Counters::default(),
+            judged: 0,
+        };
         let mut notes = Vec::new();
         for group in ["g", "another"] {
-            let (group, id) = (Arc::<str>::from(group), Arc::<str>::from("m"));
-            let (topic, partition, offset) = ("t".into(), 0, seedlog::ids::Offset(0));
+            let group = Arc::<str>::from(group);
+            let id = Arc::<str>::from("m");
+            let offset = seedlog::ids::Offset(0);
             notes.extend([
                 ApplicationNote::Retried { group: group.clone(), id: id.clone(), attempt: 1 },
                 ApplicationNote::DeadLettered { group: group.clone(), id: id.clone() },
                 ApplicationNote::Duplicate { group: group.clone(), id },
-                ApplicationNote::Processed { group, topic, partition, offset },
+                ApplicationNote::Processed { group, topic: "t".into(), partition: 0, offset },
             ]);
         }
         notes.push(ApplicationNote::Counters { group: "another".into(), counters: WRONG });

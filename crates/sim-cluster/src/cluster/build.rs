@@ -237,8 +237,8 @@ pub fn reconfigure(
     process: ProcessId,
     settings: &[Pair],
 ) -> Result<(), String> {
-    let (cluster, mut adjusted) =
-        (Cluster::of(scenario), as_configured(scenario, world.config(process)));
+    let cluster = Cluster::of(scenario);
+    let mut adjusted = as_configured(scenario, world.config(process));
     adjusted.reconfigure(cluster.who(process).role, settings)?;
     world.reconfigure(process, setup(&adjusted, &cluster, world.seed(), process));
     Ok(())
@@ -250,12 +250,13 @@ pub fn as_configured(scenario: &Scenario, setup: &Setup) -> Scenario {
     let mut adjusted = scenario.clone();
     match setup {
         Setup::Broker(it) => {
-            (adjusted.broker, adjusted.quorum) = (it.broker.clone(), it.server.quorum.clone());
+            adjusted.broker = it.broker.clone();
+            adjusted.quorum = it.server.quorum.clone();
             adjusted.cluster.racks = it.server.rack.iter().map(ToString::to_string).collect();
         }
         Setup::Controller(it) => {
-            (adjusted.controller, adjusted.quorum) =
-                (it.controller.clone(), it.server.quorum.clone());
+            adjusted.controller = it.controller.clone();
+            adjusted.quorum = it.server.quorum.clone();
         }
         Setup::Producer(it) => {
             adjusted.producer = it.config.clone();

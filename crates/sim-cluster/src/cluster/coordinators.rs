@@ -115,7 +115,8 @@ impl Coordinators {
     }
 
     fn on_group(&mut self, note: &GroupNote) {
-        let (coordinator_epoch, generation) = (note.coordinator_epoch, note.generation);
+        let coordinator_epoch = note.coordinator_epoch;
+        let generation = note.generation;
         let old = self.groups.get(&note.group);
         // Ignore late events from a coordinator that was replaced while it was paused.
         if old.is_some_and(|old| old.coordinator_epoch > coordinator_epoch) {

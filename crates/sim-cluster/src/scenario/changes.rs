@@ -77,7 +77,8 @@ const fn section_of(role: Role) -> Section {
 pub(super) fn check_changes(text: &Text, scenario: &mut Scenario) -> Result<Vec<Scenario>, Error> {
     let mut racks = scenario.cluster.racks.clone();
     racks.extend(scenario.broker.rack().map(|rack| rack.to_string()));
-    let (mut latest, mut all) = (BTreeMap::new(), Vec::new());
+    let mut latest = BTreeMap::new();
+    let mut all = Vec::new();
     let actions = scenario.steps.iter().flat_map(|step| &step.act);
     for (action, (key, location, line)) in actions.zip(action_lines(text)) {
         let Action::Reconfigure(_, set, settings) = &action.what else { continue };
@@ -97,7 +98,8 @@ pub(super) fn check_changes(text: &Text, scenario: &mut Scenario) -> Result<Vec<
         let conditions = step.when.iter().chain(&step.expect).chain(&step.assert);
         let lines = conditions.map(|it| &it.text).chain(step.act.iter().map(|it| &it.text));
         if let Some(rack) = lines.flat_map(|it| racks_in(it)).find(|it| !racks.contains(it)) {
-            let (location, key) = (Location::Line(step.line), format!("step[{index}]"));
+            let location = Location::Line(step.line);
+            let key = format!("step[{index}]");
             let message = format!("no broker is in rack {rack:?}");
             return Err(text.error(location, &key, message, "list it in `racks` under [cluster]"));
         }

@@ -58,7 +58,8 @@ impl Clients {
             return Ok(Clients { producer: both, consumer: both });
         }
         let mut table = root.table("client")?.expect("the key is present");
-        let (producer, consumer) = (read(&mut table, "producer")?, read(&mut table, "consumer")?);
+        let producer = read(&mut table, "producer")?;
+        let consumer = read(&mut table, "consumer")?;
         table.end()?;
         Ok(Clients { producer, consumer })
     }
@@ -308,7 +309,8 @@ mod tests {
     #[test]
     fn presets_match_the_client_sources() {
         let shown = |client: &Client| {
-            let (producer, consumer) = (client.producer(false), client.consumer());
+            let producer = client.producer(false);
+            let consumer = client.consumer();
             let sent = ["acks", "enable.idempotence", "retries", "metadata.max.age.ms"];
             let read = ["session.timeout.ms", "isolation.level", "partition.assignment.strategy"];
             let sent = sent.iter().map(|name| producer.get(name));
@@ -366,7 +368,8 @@ mod tests {
 
     #[test]
     fn the_default_producer_matches_java() {
-        let (plain, java) = (parse(""), parse("client = \"java\"\n"));
+        let plain = parse("");
+        let java = parse("client = \"java\"\n");
         assert_eq!(plain.producer, java.producer);
         assert_eq!(plain.producer, ProducerConfig::default());
         assert_eq!(plain.workload, java.workload);

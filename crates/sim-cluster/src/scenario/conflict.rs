@@ -186,7 +186,8 @@ fn check_member(consumer: &ConsumerConfig, broker: &BrokerConfig) -> Option<Conf
         let fix = "raise it, or lower heartbeat.interval.ms (typically to a third of it)";
         return conflict("session.timeout.ms", &message, fix);
     }
-    let (min, max) = (broker.group_min_session_timeout, broker.group_max_session_timeout);
+    let min = broker.group_min_session_timeout;
+    let max = broker.group_max_session_timeout;
     if session < min || session > max {
         let message = format!("{}, but brokers allow {} to {}", ms(session), ms(min), ms(max));
         let fix = "change it, or change broker.group.min.session.timeout.ms or \
@@ -198,8 +199,8 @@ fn check_member(consumer: &ConsumerConfig, broker: &BrokerConfig) -> Option<Conf
 
 /// Checks the heartbeat settings that brokers send to KIP-848 members.
 fn check_heartbeat(broker: &BrokerConfig) -> Option<Conflict> {
-    let (interval, session) =
-        (broker.group_consumer_heartbeat_interval, broker.group_consumer_session_timeout);
+    let interval = broker.group_consumer_heartbeat_interval;
+    let session = broker.group_consumer_session_timeout;
     let message =
         format!("{} is not shorter than the session timeout of {}", ms(interval), ms(session));
     let fix = "use less than group.consumer.session.timeout.ms";

@@ -58,7 +58,9 @@ fn merge(target: &mut Value, defaults: Value) {
             for (key, value) in defaults {
                 match target.get_mut(&key) {
                     Some(existing) => merge(existing, value),
-                    None => drop(target.insert(key, value)),
+                    None => {
+                        target.insert(key, value);
+                    }
                 }
             }
         }

@@ -83,7 +83,8 @@ impl Normalizer<'_> {
         let mut given = Table::of(self.text, prefix.clone(), value)?.settings();
         // Of two names for one setting, the later one applies.
         given.sort();
-        let (mut settings, is_server) = (Settings::new(), section >= Section::Topic);
+        let mut settings = Settings::new();
+        let is_server = section >= Section::Topic;
         for (location, name, value) in given {
             let key = format!("{prefix}.{name}");
             let is_controller = prefix == "controller" && ControllerConfig::NAMES.contains(&&*name);

@@ -100,7 +100,8 @@ impl Scenario {
         let (producer, transactional) = producers(&mut root, text, transactions.is_some(), sender)?;
         let defaults =
             apps::AppDefaults::new(registry, &topics, &consumer, &producer, &transactional);
-        let (apps, feeds) = (apps::apps(&mut root, &defaults)?, apps::feeds(&mut root, &defaults)?);
+        let apps = apps::apps(&mut root, &defaults)?;
+        let feeds = apps::feeds(&mut root, &defaults)?;
         let store = apps::store(&apps, &defaults);
         assign_topics(&root, clients, &mut workload, unwritten(&topics, &apps, &feeds))?;
         let mut names = names(&cluster, &workload, &apps, &feeds, store.is_some());

@@ -78,7 +78,8 @@ pub(super) fn requirements(
     root: &mut Table<'_>,
     workload: &WorkloadSettings,
 ) -> Result<(Vec<Requirement>, Vec<Limit>), Error> {
-    let (mut list, mut limits) = (Vec::new(), Vec::new());
+    let mut list = Vec::new();
+    let mut limits = Vec::new();
     for (location, text) in root.strings("require")? {
         let read = |sign| {
             let (name, number) = text.split_once(sign)?;

@@ -319,9 +319,12 @@ fn damaged(text: &str, typos: &[(usize, usize, usize)]) -> String {
         if lines.is_empty() {
             break;
         }
-        let (at, other) = (line % lines.len(), word % lines.len());
+        let at = line % lines.len();
+        let other = word % lines.len();
         match typo % (TYPOS.len() + 3) {
-            0 => drop(lines.remove(at)),
+            0 => {
+                lines.remove(at);
+            }
             1 => lines.insert(at, lines[at].clone()),
             2 => lines.swap(at, other),
             typo => {

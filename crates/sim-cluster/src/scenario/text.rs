@@ -78,7 +78,8 @@ pub fn read_file(path: &Path, fix: &str) -> Result<String, Error> {
 /// Reads a file, or standard input for `-`. Stops one byte after `limit`.
 pub(super) fn read_bytes(path: &Path, limit: usize, fix: &str) -> Result<Vec<u8>, Error> {
     let read = || {
-        let (mut bytes, limit) = (Vec::new(), u64::try_from(limit).unwrap_or(u64::MAX));
+        let mut bytes = Vec::new();
+        let limit = u64::try_from(limit).unwrap_or(u64::MAX);
         std::fs::File::open(path)?.take(limit.saturating_add(1)).read_to_end(&mut bytes)?;
         Ok(bytes)
     };
@@ -336,7 +337,8 @@ fn set(root: &mut Value, text: &str, location: Location, aliases: &[Alias]) -> R
         return Err(error(text, "missing value", "write --set key=value"));
     };
     // Errors print `fault[0].for`, so accept that form as well as `fault.0.for`.
-    let (key, value) = (&*key.trim().replace('[', ".").replace(']', ""), value.trim());
+    let key = &*key.trim().replace('[', ".").replace(']', "");
+    let value = value.trim();
     let lines = Lines::of(value);
     let kind = match DeValue::parse(value) {
         Ok(parsed) => relocate(value_of(parsed.get_ref(), &lines, location), location).kind,

@@ -42,15 +42,16 @@ fn default_layout(text: &Text, cluster: &Servers) -> Result<Layout, Error> {
         let Kind::Text(number) = &value.kind else { return Ok(default) };
         match number.parse::<u32>() {
             Ok(number) if number > max => {
-                let (key, message) =
-                    (format!("{section}.{name}"), format!("{number} exceeds {max}"));
+                let key = format!("{section}.{name}");
+                let message = format!("{number} exceeds {max}");
                 Err(text.error(value.place, &key, message, fix))
             }
             Ok(0) | Err(_) => Ok(default),
             Ok(number) => Ok(number),
         }
     };
-    let (brokers, fix) = (cluster.brokers, "lower it, or raise cluster.brokers");
+    let brokers = cluster.brokers;
+    let fix = "lower it, or raise cluster.brokers";
     Ok((
         read("num.partitions", 1, MAX_PARTITIONS, "use fewer partitions")?,
         read("default.replication.factor", brokers.min(3), brokers, fix)?,
@@ -65,9 +66,11 @@ pub(super) fn topics(
     let layout = default_layout(text, cluster)?;
     let defaults = topic_settings(root.table_or_empty("topic")?)?;
     let tables = root.tables("topics")?;
-    let (mut topics, mut all) = (Vec::new(), 0);
+    let mut topics = Vec::new();
+    let mut all = 0;
     for table in tables {
-        let (location, name) = (table.place_of("name"), table.name("name"));
+        let location = table.place_of("name");
+        let name = table.name("name");
         let counted = (table.place_of("partitions"), table.name("partitions"));
         let topic = topic(table, cluster, layout, &defaults)?;
         if topics.iter().any(|other: &Topic| other.name == topic.name) {
@@ -85,8 +88,13 @@ pub(super) fn topics(
     if topics.is_empty() {
         let (partitions, replication_factor) = layout;
         let config = defaults;
-        let (name, assignments) = ("orders".into(), Vec::new());
-        topics.push(Topic { name, partitions, replication_factor, assignments, config });
+        topics.push(Topic {
+            name: "orders".into(),
+            partitions,
+            replication_factor,
+            assignments: Vec::new(),
+            config,
+        });
     }
     Ok(topics)
 }

@@ -49,13 +49,15 @@ impl Heartbeats {
     }
 
     fn on_success(&mut self, next: Instant) {
-        (self.in_flight_since, self.window) = (None, (next, next));
+        self.in_flight_since = None;
+        self.window = (next, next);
     }
 }
 
 impl ControllerRequests {
     pub fn step(&mut self, step: &Step<'_>, requests: &Requests, cx: &mut CheckContext<'_>) {
-        let (now, config) = (step.now.mono, &step.scenario.broker);
+        let now = step.now.mono;
+        let config = &step.scenario.broker;
         let was_shutdown_approved = self.may_shut_down;
         self.on_input(step);
         for conn in closed(step).filter(|conn| conn.space() == CONTROLLER) {
@@ -112,7 +114,8 @@ impl ControllerRequests {
     }
 
     fn on_input(&mut self, step: &Step<'_>) {
-        let (now, config) = (step.now.mono, &step.scenario.broker);
+        let now = step.now.mono;
+        let config = &step.scenario.broker;
         if let Input::Call { op, .. } = step.input
             && **op == Op::Close
             && self.shutdown_at.is_none()

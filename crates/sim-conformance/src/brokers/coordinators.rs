@@ -71,7 +71,8 @@ impl Shards {
             ),
         );
         for shard in self.led.iter_mut().filter(|shard| !shard.is_serving) {
-            let (id, log) = (shard.id, shard.log);
+            let id = shard.id;
+            let log = shard.log;
             let Some(replica) = at.broker.replica(id) else { continue };
             let is_committed = replica.epoch_start() <= Some(replica.high_watermark());
             shard.is_serving = serves(at.broker, id);
@@ -106,7 +107,8 @@ impl Shards {
     }
 
     fn follow(&mut self, at: StepView<'_>, cx: &mut CheckContext<'_>) {
-        let (image, before) = (at.broker.image(), std::mem::take(&mut self.led));
+        let image = at.broker.image();
+        let before = std::mem::take(&mut self.led);
         for (id, _) in image.partitions() {
             if !CoordinatorKind::owns(&image.topics[&id.topic].name) {
                 continue;
@@ -121,7 +123,8 @@ impl Shards {
                 );
                 continue;
             };
-            let (epoch, log) = (replica.leader_epoch(), replica.log().id());
+            let epoch = replica.leader_epoch();
+            let log = replica.log().id();
             let serving = Shard { id, epoch, log, is_serving: true };
             let is_serving = before.contains(&serving);
             let is_allowed = !is_serving || serves(at.broker, id);
@@ -146,7 +149,8 @@ impl Shards {
             let all =
                 [BadRead::Nothing, BadRead::Damaged, BadRead::OtherOffset, BadRead::OtherEpoch];
             let bad_read = all[Rng::from_number(at.now().as_nanos()).index(all.len())];
-            let (mut copy, out) = (at.broker.clone(), &mut Effects::new());
+            let mut copy = at.broker.clone();
+            let out = &mut Effects::new();
             copy.step(at.step.now, bad_read.input(shard.log, from, batch), out);
             let is_read = |it: &Effect| matches!(it, Effect::Load { .. });
             let continues = serves(&copy, shard.id) || out.as_slice().iter().any(is_read);

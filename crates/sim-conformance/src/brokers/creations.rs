@@ -54,7 +54,8 @@ fn creates(request: &Request, topic: &CreatableTopic) -> bool {
 
 /// Returns the missing topics that a request needs and that may be created automatically.
 fn missing(request: &Request, at: StepView<'_>) -> Vec<CreatableTopic> {
-    let (config, mut needed) = (at.config(), Vec::new());
+    let config = at.config();
+    let mut needed = Vec::new();
     if let Request::FindCoordinator(find) = request {
         needed.extend(find.kind.map(|kind| internal(kind, at)));
     } else if let Request::Metadata(metadata) = request

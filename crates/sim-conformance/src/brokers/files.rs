@@ -82,7 +82,8 @@ impl Files {
         );
         let moves = || at.step.notes().any(|note| matches!(note, Event::HighWatermark { .. }));
         if must_save && !moves() && !at.step.applies_metadata() {
-            let (saved, expected) = (&self.saved, checkpoint(at.broker));
+            let saved = &self.saved;
+            let expected = checkpoint(at.broker);
             rule!(
                 cx,
                 LogKeeping,

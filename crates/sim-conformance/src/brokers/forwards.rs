@@ -85,7 +85,8 @@ fn timeout(request: &Request, step: &Step<'_>) -> Option<Duration> {
 impl Forwards {
     pub fn step(&mut self, step: &Step<'_>, requests: &Requests, cx: &mut CheckContext<'_>) {
         let now = step.now.mono;
-        let (old_ids, needed) = (self.ids, self.needed_ids());
+        let old_ids = self.ids;
+        let needed = self.needed_ids();
         let decided = self.on_response(step);
         let new_ids = (self.ids != old_ids).then(|| self.ids.1.0 - self.ids.0.0);
         for conn in closed(step) {
@@ -99,8 +100,8 @@ impl Forwards {
             let Some(until) = timeout(request, step).map(|timeout| now + timeout) else {
                 continue;
             };
-            let (request, attempts) = (Arc::clone(request), Attempts::default());
-            self.waiting.push(Waiting { seq, request, until, attempts });
+            let request = Arc::clone(request);
+            self.waiting.push(Waiting { seq, request, until, attempts: Attempts::default() });
         }
         for (seq, sent) in requests.responses(step) {
             let Some(waiting) = self.waiting.iter().find(|it| it.seq == seq) else { continue };
@@ -155,7 +156,8 @@ impl Forwards {
     /// that the broker must not retry.
     fn on_response<'a>(&mut self, step: &Step<'a>) -> Option<(AttemptId, &'a Response)> {
         let Input::Response { conn, correlation, response } = step.input else { return None };
-        let (is_match, now) = (|id| id == (*conn, *correlation), step.now.mono);
+        let is_match = |id| id == (*conn, *correlation);
+        let now = step.now.mono;
         if self.block.ends(is_match, now)
             && let Response::AllocateProducerIds(reply) = &**response
             && reply.error.is_ok()
@@ -191,6 +193,7 @@ impl Forwards {
         let Some(attempts) = attempts else { return };
         let api = request.api().name();
         rule!(cx, NoFlood, attempts.is_ready(now), "resent {api} without backoff");
-        (attempts.in_flight, self.conn) = (Some((*conn, *correlation)), Some(*conn));
+        attempts.in_flight = Some((*conn, *correlation));
+        self.conn = Some(*conn);
     }
 }

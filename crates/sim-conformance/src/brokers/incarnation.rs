@@ -83,7 +83,8 @@ impl Incarnation {
             return;
         }
         if !is_registered(at.broker) {
-            let (epoch, node) = (at.broker.epoch(), at.broker.setup().server.node);
+            let epoch = at.broker.epoch();
+            let node = at.broker.setup().server.node;
             let newest = at.broker.image().brokers.get(&node).map_or(epoch, |it| it.epoch);
             let is_allowed = epoch == BrokerEpoch::NONE || newest <= epoch;
             rule!(
@@ -116,7 +117,8 @@ impl Incarnation {
     fn registers(&self, at: StepView<'_>, cx: &mut CheckContext<'_>) {
         for request in at.step.sent() {
             let Request::BrokerRegistration(request) = request else { continue };
-            let (named, expected) = (request.previous_epoch, self.clean_epoch);
+            let named = request.previous_epoch;
+            let expected = self.clean_epoch;
             let is_valid = named == expected.unwrap_or(BrokerEpoch::NONE)
                 || (self.is_damaged && named == BrokerEpoch::NONE);
             rule!(

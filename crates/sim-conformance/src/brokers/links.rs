@@ -135,19 +135,22 @@ impl Links {
             } else if let Effect::Connect { conn, to } = effect
                 && (LEADERS..=PEERS).contains(&conn.space())
             {
-                let (conn, to, in_flight, started_at) = (*conn, to.clone(), Vec::new(), at.now());
+                let conn = *conn;
+                let to = to.clone();
+                let started_at = at.now();
                 self.all.push(Link {
                     conn,
                     to,
                     is_open: false,
-                    in_flight,
+                    in_flight: Vec::new(),
                     started_at,
                     purpose: None,
                 });
             } else if let Effect::Close { conn } = effect
                 && let Some(link) = self.end(*conn)
             {
-                let (is_allowed, to) = (link.may_end(at, controller, has_left), &link.to.host);
+                let is_allowed = link.may_end(at, controller, has_left);
+                let to = &link.to.host;
                 rule!(cx, NoFlood, is_allowed, "closed a connection to {to} without a reason");
             }
         }

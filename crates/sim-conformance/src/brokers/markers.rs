@@ -103,7 +103,8 @@ impl Markers {
         at.step.effects.iter().for_each(|effect| self.sends(effect, at, links, cx));
         self.0.retain(|it| !it.attempt.is_ready(at) || it.state(at).is_some());
         for delivery in &mut self.0 {
-            let (is_ready, leader) = (delivery.attempt.is_ready(at), delivery.leader(at));
+            let is_ready = delivery.attempt.is_ready(at);
+            let leader = delivery.leader(at);
             let is_allowed = match leader.filter(|_| is_ready) {
                 Some(to) => delivery.attempt.postpone(to, Purpose::Markers, at, links),
                 None if is_ready => {
@@ -112,8 +113,8 @@ impl Markers {
                 }
                 None => true,
             };
-            let (is_allowed, id) =
-                (is_allowed && delivery.attempt.is_timed(at), &delivery.decision.id);
+            let is_allowed = is_allowed && delivery.attempt.is_timed(at);
+            let id = &delivery.decision.id;
             rule!(
                 cx,
                 JustCoordinator,
@@ -145,7 +146,8 @@ impl Markers {
         };
         for (id, entry) in coordinator.entries() {
             let Some(commit) = entry.state.decision() else { continue };
-            let (id, session) = (id.clone(), (entry.producer_id, entry.producer_epoch));
+            let id = id.clone();
+            let session = (entry.producer_id, entry.producer_epoch);
             let coordinator_epoch = replica.leader_epoch();
             let decision = Decision { id, session, commit, shard, coordinator_epoch };
             self.add(&decision, entry.partitions.iter(), at);
@@ -158,8 +160,8 @@ impl Markers {
         let shard = PartitionId { topic: *topic, partition: note.shard };
         if note.committed && !shards.begun.contains(&shard) {
             let id = note.transactional_id.clone();
-            let (session, coordinator_epoch) =
-                ((note.producer_id, note.producer_epoch), note.coordinator_epoch);
+            let session = (note.producer_id, note.producer_epoch);
+            let coordinator_epoch = note.coordinator_epoch;
             let decision = Decision { id, session, commit, shard, coordinator_epoch };
             self.add(&decision, note.partitions.iter(), at);
         }
@@ -202,7 +204,8 @@ impl Markers {
                 "sent {marker:?} at the wrong time or to the wrong broker"
             );
             if let Some(delivery) = delivery {
-                (delivery.attempt, delivery.index) = (Attempt::Sent((*conn, *correlation)), index);
+                delivery.attempt = Attempt::Sent((*conn, *correlation));
+                delivery.index = index;
             }
         }
     }

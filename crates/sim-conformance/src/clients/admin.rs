@@ -85,8 +85,15 @@ impl Admin {
                     true
                 });
                 let until = ctx.now + ctx.step.scenario.admin.api_timeout;
-                let (op, retry) = (Arc::clone(op), Retry::default());
-                let task = Task { op, until, pending: 0, has_duplicate, flight: None, retry };
+                let op = Arc::clone(op);
+                let task = Task {
+                    op,
+                    until,
+                    pending: 0,
+                    has_duplicate,
+                    flight: None,
+                    retry: Retry::default(),
+                };
                 self.tasks.insert(id, task);
             }
             ClientEvent::Sent(flight) => {
@@ -109,7 +116,10 @@ impl Admin {
     }
 
     fn returned(&mut self, call: &Call, outcome: &Outcome, ctx: &mut ClientContext<'_, '_>) {
-        let (Some(task), Op::Admin(request)) = (self.tasks.remove(&call.id), &*call.op) else {
+        let Some(task) = self.tasks.remove(&call.id) else {
+            return;
+        };
+        let Op::Admin(request) = &*call.op else {
             return;
         };
         let name = request.api().name();

@@ -158,7 +158,8 @@ impl Retry {
 
     /// Shortens the backoff so that it ends by `deadline`.
     pub fn shorten_to(&mut self, deadline: Instant) {
-        (self.earliest, self.latest) = (self.earliest.min(deadline), self.latest.min(deadline));
+        self.earliest = self.earliest.min(deadline);
+        self.latest = self.latest.min(deadline);
     }
 
     /// Checks that an attempt made now is not too early.

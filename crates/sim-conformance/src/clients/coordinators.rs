@@ -75,7 +75,8 @@ impl Coordinators {
 
 impl Coordinator {
     fn sent(&mut self, flight: &InFlight, ctx: &mut ClientContext<'_, '_>) {
-        let (name, node) = (flight.request.api().name(), flight.node);
+        let name = flight.request.api().name();
+        let node = flight.node;
         if let Request::FindCoordinator(_) = *flight.request {
             self.found = None;
             return self.lookups.tries(name, ctx);

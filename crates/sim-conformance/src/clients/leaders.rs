@@ -65,8 +65,8 @@ impl Leaders {
             let is_match = |(since, node): &(LeaderEpoch, NodeId)| {
                 (is_preferred || *node == flight.node) && epoch.is_none_or(|epoch| epoch == *since)
             };
-            let (is_allowed, node) =
-                (led.is_some_and(|led| led.reported.iter().any(is_match)), flight.node);
+            let is_allowed = led.is_some_and(|led| led.reported.iter().any(is_match));
+            let node = flight.node;
             must!(
                 ctx,
                 is_allowed,
@@ -105,7 +105,8 @@ impl Leaders {
                 topic_count > self.topic_count || ctx.now.since(at) >= pause - pause / 5;
             must!(ctx, is_allowed, "requested metadata again without backoff");
         }
-        (self.topic_count, self.is_outdated) = (topic_count, false);
+        self.topic_count = topic_count;
+        self.is_outdated = false;
     }
 
     fn on_response(&mut self, flight: &InFlight, response: &Response, ctx: &ClientContext<'_, '_>) {

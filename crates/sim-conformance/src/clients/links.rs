@@ -213,7 +213,8 @@ impl Links {
 
 /// Returns whether the fields of a request match the client's settings.
 fn keeps_settings(request: &Request, ctx: &ClientContext<'_, '_>) -> bool {
-    let (producer, consumer) = (ctx.settings.producer, ctx.settings.consumer);
+    let producer = ctx.settings.producer;
+    let consumer = ctx.settings.consumer;
     match (ctx.kind, request) {
         (Kind::Producer, Request::Produce(it)) => {
             let acks = match producer.acks {
@@ -240,7 +241,8 @@ fn keeps_settings(request: &Request, ctx: &ClientContext<'_, '_>) -> bool {
 
 /// Returns the client's timeout for a request.
 fn timeout_of(request: &Request, ctx: &ClientContext<'_, '_>) -> Duration {
-    let (timeout, consumer) = (ctx.settings.request_timeout, ctx.settings.consumer);
+    let timeout = ctx.settings.request_timeout;
+    let consumer = ctx.settings.consumer;
     match (ctx.kind, request) {
         (Kind::Consumer, Request::JoinGroup(_) | Request::SyncGroup(_)) => {
             timeout.max(consumer.rebalance_timeout() + REBALANCE_MARGIN)

@@ -101,7 +101,8 @@ impl ClientStep<'_> {
     }
 
     fn context<'t, 'c>(&'t self, space: u8, cx: &'t mut CheckContext<'c>) -> ClientContext<'t, 'c> {
-        let (kind, step) = (self.kind(space), self.step);
+        let kind = self.kind(space);
+        let step = self.step;
         let settings = Settings::of(kind, self.producer, self.consumer, step.scenario, self.app);
         ClientContext {
             cx,
@@ -267,7 +268,8 @@ impl Clients {
         at: &ClientStep<'_>,
         cx: &mut CheckContext<'_>,
     ) {
-        let (client, ctx) = (self.spaces.entry(space).or_default(), &mut at.context(space, cx));
+        let client = self.spaces.entry(space).or_default();
+        let ctx = &mut at.context(space, cx);
         client.take(event, ctx);
         if let Some(app) = at.app {
             self.application.take(event, app, &client.known.leaders, ctx);

@@ -70,8 +70,8 @@ impl Sessions {
         });
         for request in &step.begun {
             let Some((node, heartbeat)) = renews(request, new) else { continue };
-            let (broker, renewed) =
-                (&brokers[&node], BrokerSession::new(brokers[&node].epoch, step));
+            let broker = &brokers[&node];
+            let renewed = BrokerSession::new(brokers[&node].epoch, step);
             let session = self.0.entry(node).or_insert(renewed);
             session.end = renewed.end;
             let Some(heartbeat) = heartbeat else { continue };
@@ -152,14 +152,15 @@ impl Sessions {
                 (response, !new.brokers.contains_key(&it.node))
             }
             Request::AllocateProducerIds(it) => {
-                let (first, count) =
-                    (old.next_producer_id, step.scenario.controller.producer_id_block);
+                let first = old.next_producer_id;
+                let count = step.scenario.controller.producer_id_block;
                 let mut reply =
                     AllocateProducerIdsResponse { error: ErrorCode::None, first, count };
                 let mut is_done = new.next_producer_id.0 == first.0 + i64::from(count);
                 if old.brokers.get(&it.node).is_none_or(|broker| broker.epoch != it.epoch) {
-                    (reply.error, reply.first, reply.count) =
-                        (ErrorCode::StaleBrokerEpoch, ProducerId::NONE, 0);
+                    reply.error = ErrorCode::StaleBrokerEpoch;
+                    reply.first = ProducerId::NONE;
+                    reply.count = 0;
                     is_done = before == after;
                 }
                 (Response::AllocateProducerIds(reply), is_done)
@@ -217,8 +218,8 @@ impl Sessions {
         let Some((prev, cur)) = prev.zip(new.brokers.get(&heartbeat.node)) else {
             return (Response::BrokerHeartbeat(reply), before == after);
         };
-        (reply.error, reply.caught_up) =
-            (ErrorCode::None, heartbeat.metadata_offset.0 >= heartbeat.epoch.0);
+        reply.error = ErrorCode::None;
+        reply.caught_up = heartbeat.metadata_offset.0 >= heartbeat.epoch.0;
         if prev.fenced {
             reply.should_shutdown = heartbeat.want_shutdown;
             reply.fenced = heartbeat.want_shutdown || heartbeat.want_fence || !reply.caught_up;

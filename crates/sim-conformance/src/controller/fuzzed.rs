@@ -47,7 +47,9 @@ pub fn probe_clone(
     requests: &Requests,
     cx: &mut CheckContext<'_>,
 ) {
-    let (term, controller, requests) = (term.clone(), controller.clone(), requests.clone());
+    let term = term.clone();
+    let controller = controller.clone();
+    let requests = requests.clone();
     let Step { scenario, now, .. } = *origin;
     let mut probe = Probe { term, controller, requests, scenario, now, connections: 0 };
     let mut rng = Rng::from_number(now.mono.as_nanos());
@@ -78,7 +80,8 @@ pub fn probe_clone(
 
 impl Probe<'_> {
     fn deliver(&mut self, input: &Input, cx: &mut CheckContext<'_>) {
-        let (scenario, now) = (self.scenario, self.now);
+        let scenario = self.scenario;
+        let now = self.now;
         let mut out = Effects::new();
         self.controller.step(now, input.clone(), &mut out);
         let mut step = Step::new(scenario, now, input, out.as_slice(), false);
@@ -88,7 +91,8 @@ impl Probe<'_> {
 
     pub fn send(&mut self, request: Request, cx: &mut CheckContext<'_>) {
         self.connections += 1;
-        let (from, request) = (ConnId::inbound(u64::MAX - self.connections), Arc::new(request));
+        let from = ConnId::inbound(u64::MAX - self.connections);
+        let request = Arc::new(request);
         self.deliver(&Input::Request { from, correlation: CorrelationId(0), request }, cx);
     }
 
@@ -115,13 +119,13 @@ impl Probe<'_> {
 
     pub fn heartbeat(&mut self, node: NodeId, want_fence: bool, cx: &mut CheckContext<'_>) {
         let Some(epoch) = self.term.image.brokers.get(&node).map(|it| it.epoch) else { return };
-        let (metadata_offset, want_shutdown) = (Offset(epoch.0), false);
+        let metadata_offset = Offset(epoch.0);
         let heartbeat = BrokerHeartbeatRequest {
             node,
             epoch,
             metadata_offset,
             want_fence,
-            want_shutdown,
+            want_shutdown: false,
             logs: Default::default(),
         };
         self.send(Request::BrokerHeartbeat(heartbeat), cx);
@@ -141,7 +145,9 @@ impl Probe<'_> {
     /// responds.
     fn commit(&mut self, cx: &mut CheckContext<'_>) {
         let raft = self.controller.raft();
-        let (key, epoch, end) = (raft.key(), raft.epoch(), raft.last());
+        let key = raft.key();
+        let epoch = raft.epoch();
+        let end = raft.last();
         let voters = raft.describe(self.now).voters;
         // One flush may be in progress. The second covers what was appended in the meantime.
         for _ in 0..2 {

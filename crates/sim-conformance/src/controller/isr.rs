@@ -61,7 +61,8 @@ impl Change<'_> {
         cx: &mut CheckContext<'_>,
     ) -> AlterPartitionResponse {
         for proposal in &request.partitions {
-            let (id, cur) = (proposal.partition, self.new.partition(proposal.partition));
+            let id = proposal.partition;
+            let cur = self.new.partition(proposal.partition);
             let Some(cur) = cur.filter(|_| self.proposal(id).is_some()) else {
                 let stays = cur == self.old.partition(id);
                 rule!(cx, JustController, stays, "changed {id} for an invalid request");

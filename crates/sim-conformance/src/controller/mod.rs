@@ -160,7 +160,8 @@ impl Term {
 
     fn check_responses(&mut self, step: &Step<'_>, requests: &Requests, cx: &mut CheckContext<'_>) {
         for (seq, sent) in requests.responses(step) {
-            let (request, reply) = (&*sent.request, sent.response);
+            let request = &*sent.request;
+            let reply = sent.response;
             if let (Request::CreateTopics(request), Response::CreateTopics(reply)) =
                 (request, reply)
             {

@@ -66,6 +66,7 @@ fn expansion(image: &Image, replica: NodeId) -> Option<Request> {
         new_isr: [state.leader, replica].map(|node| (node, BrokerEpoch::NONE)).into(),
         recovery: state.recovery,
     }];
-    let (node, broker_epoch) = (state.leader, image.brokers.get(&state.leader)?.epoch);
+    let node = state.leader;
+    let broker_epoch = image.brokers.get(&state.leader)?.epoch;
     Some(Request::AlterPartition(AlterPartitionRequest { node, broker_epoch, partitions }))
 }

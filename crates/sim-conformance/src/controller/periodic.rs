@@ -36,7 +36,8 @@ impl PeriodicTasks {
     }
 
     pub fn ready_tasks(&mut self, step: &Step<'_>) -> ReadyTasks {
-        let (config, now) = (&step.scenario.controller, step.now.mono);
+        let config = &step.scenario.controller;
+        let now = step.now.mono;
         let has_elapsed = |last: &mut Instant, interval: Duration| {
             let has_elapsed = *step.input == Input::Wake && now.since(*last) >= interval;
             *last = if has_elapsed { now } else { *last };
@@ -59,7 +60,8 @@ impl PeriodicTasks {
         controller: &Controller,
         cx: &mut CheckContext<'_>,
     ) {
-        let (step, config) = (change.step, &change.step.scenario.controller);
+        let step = change.step;
+        let config = &change.step.scenario.controller;
         if change.ends.0 != change.ends.1 {
             self.written = step.now.mono;
         }

@@ -18,8 +18,8 @@ use crate::requests::Requests;
 
 pub fn audit(controller: &Controller, requests: &Requests, cx: &mut CheckContext<'_>) {
     for (_, request) in requests.waiting() {
-        let (is_allowed, action) =
-            (matches!(request.api(), Api::Vote | Api::QuorumFetch), request.api().name());
+        let is_allowed = matches!(request.api(), Api::Vote | Api::QuorumFetch);
+        let action = request.api().name();
         rule!(
             cx,
             AnsweredInTime,
@@ -44,7 +44,8 @@ pub fn probe_clone(step: &Step<'_>, controller: &Controller, cx: &mut CheckConte
     let requests = [Some(fuzzer.order()), Some(fuzzer.order()), of_broker(&mut fuzzer)];
     let mut copy = controller.clone();
     for request in requests.into_iter().flatten().map(Arc::new) {
-        let (from, out) = (ConnId::inbound(u64::MAX), &mut Effects::new());
+        let from = ConnId::inbound(u64::MAX);
+        let out = &mut Effects::new();
         let api = request.api().name();
         copy.step(step.now, Input::Request { from, correlation: CorrelationId(0), request }, out);
         let refuses = out.as_slice().iter().any(|effect| {

@@ -40,8 +40,10 @@ fn run_case(number: u64) -> Result<(), String> {
         7 => (classic(UNKNOWN, 3), None),
         _ => (pattern(UNKNOWN), None),
     };
-    let (read, expected) = (replayed(Some(&foreign)), replayed(native.as_ref()));
-    let (read, expected) = (read.inside().groups, expected.inside().groups);
+    let read = replayed(Some(&foreign));
+    let expected = replayed(native.as_ref());
+    let read = read.inside().groups;
+    let expected = expected.inside().groups;
     let mut groups = read.values().zip(expected.values());
     let is_same = read.len() == expected.len()
         && groups.all(|(read, expected)| {
@@ -54,12 +56,14 @@ fn run_case(number: u64) -> Result<(), String> {
 }
 
 fn replayed(record: Option<&Record>) -> GroupCoordinator {
-    let (mut coordinator, config) = (GroupCoordinator::new(0), &BrokerConfig::default());
-    let (now, image, defects) = (Now::default(), &Arc::default(), Defects::NONE);
+    let mut coordinator = GroupCoordinator::new(0);
+    let config = &BrokerConfig::default();
+    let image = &Arc::default();
     if let Some((key, value)) = record {
         let mut batch = Builder::new();
         batch.append(Timestamp(0), Some(key), Some(value));
-        let ctx = Context { now, node: NodeId(1), image, config, defects };
+        let ctx =
+            Context { now: Now::default(), node: NodeId(1), image, config, defects: Defects::NONE };
         coordinator.replay(&ctx, &batch.build());
     }
     coordinator
@@ -67,7 +71,8 @@ fn replayed(record: Option<&Record>) -> GroupCoordinator {
 
 /// Starts a key for the group `g` and a value of the given version.
 fn begin(kind: i16, names: &[&str], version: i16) -> (Writer, Writer) {
-    let (mut key, mut value) = (Writer::new(), Writer::new());
+    let mut key = Writer::new();
+    let mut value = Writer::new();
     key.i16(kind);
     ["g"].iter().chain(names).for_each(|name| key.string(name));
     value.i16(version);
@@ -162,7 +167,8 @@ fn member(is_explicit: bool) -> Record {
 
 /// ConsumerGroupCurrentMemberAssignmentValue of two partitions, with these epochs (KIP-1251).
 fn assignment(epochs: &[i32]) -> Record {
-    let ((key, mut value), mut list) = (begin(8, &["m"], 0), Writer::new());
+    let (key, mut value) = begin(8, &["m"], 0);
+    let mut list = Writer::new();
     list.compact_length(epochs.len());
     epochs.iter().for_each(|epoch| list.i32(*epoch));
     value.i32(EPOCH);

@@ -54,7 +54,8 @@ impl GroupShard {
                 judge(&model, ctx, cx);
             }
         }
-        let (epoch, topics) = (ctx.replica.leader_epoch(), topics(ctx));
+        let epoch = ctx.replica.leader_epoch();
+        let topics = topics(ctx);
         GroupShard { epoch, before: now.clone(), replayed: now.clone(), topics }
     }
 
@@ -64,7 +65,8 @@ impl GroupShard {
         now: &GroupCoordinator,
         cx: &mut CheckContext<'_>,
     ) {
-        let (before, after) = (self.before.inside(), now.inside());
+        let before = self.before.inside();
+        let after = now.inside();
         let has_changed = !Arc::ptr_eq(before.groups, after.groups)
             || !Arc::ptr_eq(before.timers, after.timers)
             || before.end != after.end;
@@ -75,7 +77,8 @@ impl GroupShard {
         if ctx.appended().next().is_some() {
             let old = self.replayed.clone();
             ctx.appended().for_each(|batch| self.replayed.replay(&ctx.context(), batch));
-            let (old, replayed) = (is_known.then(|| old.inside()), self.replayed.inside());
+            let old = is_known.then(|| old.inside());
+            let replayed = self.replayed.inside();
             let mut names = after.groups.keys().chain(replayed.groups.keys());
             let mismatch =
                 names.find_map(|it| Some((it, replay::difference(it, after, replayed, old)?)));
@@ -117,7 +120,8 @@ impl GroupShard {
         after: CoordinatorView<'_>,
         cx: &mut CheckContext<'_>,
     ) {
-        let (image, node) = (ctx.broker.image(), ctx.context().node);
+        let image = ctx.broker.image();
+        let node = ctx.context().node;
         let mut known = std::mem::replace(&mut self.topics, topics(ctx));
         known.retain(|topic| !image.topics.contains_key(topic));
         let is_current = image.brokers.get(&node).is_some_and(|it| it.epoch == ctx.broker.epoch());
@@ -185,7 +189,8 @@ fn check_prediction(
         writes |= model.has_written;
         judge(&model, ctx, cx);
     }
-    let (id, is_right) = (ctx.replica.id(), writes != records.is_empty());
+    let id = ctx.replica.id();
+    let is_right = writes != records.is_empty();
     let message =
         if writes { "did not append the expected records" } else { "appended unexpected records" };
     rule!(cx, JustCoordinator, is_right, "{message} to {id}");
@@ -218,7 +223,8 @@ fn served_request<'a>(
         }
         _ => return None,
     };
-    let (response, committed) = (response_to(ctx.step, to), ctx.replica.high_watermark());
+    let response = response_to(ctx.step, to);
+    let committed = ctx.replica.high_watermark();
     let served = ServedRequest { to, request, response, committed };
     let responded = response.map(|_| served);
     let is_deletion = matches!(request, Request::OffsetDelete(_) | Request::DeleteGroups(_));
@@ -248,7 +254,8 @@ fn verified_commit<'a>(
             let Effect::Respond { to, correlation, response } = effect else { return None };
             std::ptr::eq(&**response, sent.response).then_some((*to, *correlation))
         })?;
-        let (response, committed) = (Some(sent.response), ctx.replica.high_watermark());
+        let response = Some(sent.response);
+        let committed = ctx.replica.high_watermark();
         Some(ServedRequest { to, request: &sent.request, response, committed })
     });
     served.find(|it| !has_waited(it.to)).filter(is_for_group)
@@ -292,7 +299,8 @@ fn serve(
         is_right,
         "responded to {request:?} with {response:?}; expected {expected:?}"
     );
-    let (needed, id) = (model.depends_on, ctx.replica.id());
+    let needed = model.depends_on;
+    let id = ctx.replica.id();
     rule!(
         cx,
         JustCoordinator,
@@ -305,7 +313,8 @@ fn judge(model: &Model<'_>, ctx: ShardStep<'_>, cx: &mut CheckContext<'_>) {
     if model.is_untracked || !is_predictable(ctx, cx) {
         return;
     }
-    let (name, mismatch) = (model.name, model.difference());
+    let name = model.name;
+    let mismatch = model.difference();
     rule!(
         cx,
         JustCoordinator,

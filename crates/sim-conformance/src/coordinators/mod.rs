@@ -154,13 +154,17 @@ impl Coordinators {
                 let Some(now) = broker.group_coordinator(*id) else { continue };
                 match self.groups.get_mut(id).filter(|it| it.epoch == replica.leader_epoch()) {
                     Some(shard) => shard.step(ctx, now, cx),
-                    None => drop(self.groups.insert(*id, GroupShard::begin(ctx, now, cx))),
+                    None => {
+                        self.groups.insert(*id, GroupShard::begin(ctx, now, cx));
+                    }
                 }
             } else if let Some(now) = broker.transaction_coordinator(*id) {
                 let known = self.transactions.get_mut(id);
                 match known.filter(|it| it.epoch == replica.leader_epoch()) {
                     Some(shard) => shard.step(ctx, now, cx),
-                    None => drop(self.transactions.insert(*id, TransactionShard::begin(ctx, now))),
+                    None => {
+                        self.transactions.insert(*id, TransactionShard::begin(ctx, now));
+                    }
                 }
             }
         }

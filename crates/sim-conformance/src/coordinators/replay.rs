@@ -17,11 +17,13 @@ pub fn difference(
     old: Option<CoordinatorView<'_>>,
 ) -> Option<&'static str> {
     let none = Arc::<Group>::default();
-    let (current, read) = (live.groups.get(name), replayed.groups.get(name));
+    let current = live.groups.get(name);
+    let read = replayed.groups.get(name);
     if current.zip(read).is_some_and(|(current, read)| current.end != read.end) {
         return Some("the offset of its last record");
     }
-    let (current, read) = (current.unwrap_or(&none), read.unwrap_or(&none));
+    let current = current.unwrap_or(&none);
+    let read = read.unwrap_or(&none);
     if current.offsets != read.offsets {
         return Some("its offsets");
     }
@@ -49,7 +51,9 @@ fn stored(name: &Arc<str>, group: &ClassicGroup, live: CoordinatorView<'_>) -> C
         let subscribed = subscription(member, group.protocol.as_ref());
         member.protocols =
             group.protocol.iter().map(|name| (name.clone(), subscribed.clone())).collect();
-        (member.joining, member.syncing, member.synced) = (None, None, true);
+        member.joining = None;
+        member.syncing = None;
+        member.synced = true;
         if let Some(part) = parts.and_then(|parts| parts.get(id)) {
             member.assignment = part.clone();
         }

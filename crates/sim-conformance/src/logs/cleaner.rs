@@ -21,7 +21,8 @@ use super::retention::active;
 
 /// Compacts a clone of the log, and again after its tombstones have expired.
 pub fn compact(probe: &Probe<'_>, rng: &mut Rng) -> Result<(), String> {
-    let (mut now, mut stored) = (probe.now, probe.stored.to_vec());
+    let mut now = probe.now;
+    let mut stored = probe.stored.to_vec();
     let topic = TopicConfig::clone(&probe.replica.log().config().topic);
     let topic = Arc::new(TopicConfig { cleanup_policy: CleanupPolicy::Compact, ..topic });
     loop {
@@ -88,8 +89,10 @@ fn check_interference(
     rng: &mut Rng,
 ) -> Option<String> {
     let first = stored.iter().find(|it| it.header.last_offset() >= log.start_offset())?;
-    let (from, epoch) = (first.header.base_offset, first.header.leader_epoch);
-    let (kind, out) = (rng.below(6), &mut Effects::new());
+    let from = first.header.base_offset;
+    let epoch = first.header.leader_epoch;
+    let kind = rng.below(6);
+    let out = &mut Effects::new();
     // KAFKA-10778: nothing is written after a failed write.
     let is_lost = kind == 0 && rng.chance(1, 2);
     if is_lost {

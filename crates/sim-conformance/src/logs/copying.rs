@@ -41,7 +41,8 @@ enum Outcome {
 impl ModeledReplica {
     pub fn on_response(&mut self, exchange: &Exchange<'_>) -> CheckResult {
         let Exchange { sent, reply, now, config, replica, effects } = *exchange;
-        let (log, mut hwm) = (replica.log(), self.replica.high_watermark());
+        let log = replica.log();
+        let mut hwm = self.replica.high_watermark();
         let outcome = match reply.diverging {
             _ if !matches_fetch(&self.replica, sent) => Outcome::Taken,
             _ if reply.error == ErrorCode::OffsetOutOfRange => self.out_of_range(exchange),
@@ -57,7 +58,8 @@ impl ModeledReplica {
         self.compare(log, effects)?;
         let hwm = hwm.min(self.model.end).max(self.model.start);
         expect(replica.high_watermark() == hwm, "its high watermark")?;
-        let (old, new) = (self.replica.log(), log.producers());
+        let old = self.replica.log();
+        let new = log.producers();
         let has_passed = new.first_unstable(Offset::ZERO) == new.first_unstable(hwm);
         expect(has_passed || hwm == self.replica.high_watermark(), "its completed transactions")?;
         let mut pause = self.replica.deadline();
@@ -90,7 +92,8 @@ impl ModeledReplica {
     /// Truncates after a divergence. The follower keeps nothing of later epochs, and no more of the
     /// leader's epoch than the leader has.
     fn diverge(&mut self, leader: LogPoint, exchange: &Exchange<'_>) -> Outcome {
-        let (epochs, end) = (&self.model.epochs, self.model.end);
+        let epochs = &self.model.epochs;
+        let end = self.model.end;
         let (begun, later) = epochs.split_at(epochs.partition_point(|it| it.epoch <= leader.epoch));
         let to = match (begun.last(), later.first()) {
             (Some(local), Some(next)) if local.epoch < leader.epoch => next.offset,
@@ -104,7 +107,8 @@ impl ModeledReplica {
     /// Handles a leader log that starts after all of the follower's records, or ends before them
     /// (KIP-106).
     fn out_of_range(&mut self, exchange: &Exchange<'_>) -> Outcome {
-        let (reply, end) = (exchange.reply, self.model.end);
+        let reply = exchange.reply;
+        let end = self.model.end;
         let start = reply.log_start_offset;
         if start < end || start == self.model.start {
             let shorter = reply.diverging.filter(|leader| leader.offset < end);
@@ -130,16 +134,20 @@ impl ModeledReplica {
     fn copy(&mut self, chunks: &[Bytes], wrote: &[Write]) -> Outcome {
         let all: Result<Vec<_>, _> = chunks.iter().flat_map(record::batches).collect();
         let Ok(all) = all else { return Outcome::Refused };
-        let (known, topic) = (self.replica.log().producers(), &self.replica.log().config().topic);
+        let known = self.replica.log().producers();
+        let topic = &self.replica.log().config().topic;
         let epochs = all.iter().map(|(header, _)| header.leader_epoch);
-        let (last, present) = (self.replica.log().last_epoch(), self.replica.leader_epoch());
+        let last = self.replica.log().last_epoch();
+        let present = self.replica.leader_epoch();
         if !all.is_empty() && !std::iter::once(last).chain(epochs).chain([present]).is_sorted() {
             return Outcome::Refused;
         }
-        let (model, mut has_producers) = (&mut self.model, !known.is_empty());
+        let model = &mut self.model;
+        let mut has_producers = !known.is_empty();
         let mut appends = wrote.split_inclusive(|it| matches!(it, Write::Append(_)));
         for (header, bytes) in all {
-            let (base, end) = (header.base_offset, model.end);
+            let base = header.base_offset;
+            let end = model.end;
             // Only an empty log accepts the batch that contains the leader's log start offset.
             let is_empty = model.start == end || model.batches.is_empty();
             let fits = base >= end || (is_empty && header.last_offset() >= end);

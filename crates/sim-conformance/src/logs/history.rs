@@ -55,7 +55,8 @@ impl History {
     pub fn opened(log: &Log, step: &Step<'_>) -> Self {
         // A power loss may restore deleted batches, including gaps from a compaction.
         let trims = |it: &Effect| matches!(it, Effect::Trim { log: id, .. } if *id == log.id());
-        let (scenario, has_unseen_batches) = (step.scenario, step.effects.iter().any(trims));
+        let scenario = step.scenario;
+        let has_unseen_batches = step.effects.iter().any(trims);
         let mut history = History {
             batches: last_batches(log),
             removed: BTreeSet::new(),
@@ -105,8 +106,9 @@ impl History {
         self.flushes.effect(effect);
         match effect {
             Effect::Append { batch, .. } if let Ok(header) = BatchHeader::parse(batch) => {
-                let (id, base, batch) =
-                    (replica.id(), header.base_offset, Batch::read(&header, batch));
+                let id = replica.id();
+                let base = header.base_offset;
+                let batch = Batch::read(&header, batch);
                 let forgotten = latest.saturating_sub(self.expiration);
                 let sequence_max = replica.log().config().sequence_max;
                 let is_allowed =
@@ -126,15 +128,16 @@ impl History {
                 self.removed.retain(|base| base < to);
                 self.cut = Some(self.cut.map_or(*to, |cut| cut.min(*to)));
                 self.durable = self.durable.min(*to);
-                (self.end, self.flush_requested) = (replica.log().end_offset(), None);
+                self.end = replica.log().end_offset();
+                self.flush_requested = None;
             }
             Effect::Flush { upto: end, .. } => self.flush_requested = Some(end.offset),
             Effect::Rewrite { .. } => {
                 let kept: BTreeSet<Offset> = replica.log().batches().map(|it| it.base).collect();
                 let bases = self.batches.iter().map(|it| it.base);
                 self.removed = bases.filter(|base| !kept.contains(base)).collect();
-                (self.compacted, self.has_gaps) =
-                    (self.compacted.max(replica.log().end_offset()), true);
+                self.compacted = self.compacted.max(replica.log().end_offset());
+                self.has_gaps = true;
             }
             Effect::Save { file: FileKey::LogStart(_), value } => {
                 self.start = decode_offset(value).unwrap_or(Offset::NONE);
@@ -148,7 +151,8 @@ impl History {
 
     /// Checks the log at the end of a step that appended or truncated.
     pub fn written(&mut self, replica: &Replica, cx: &mut CheckContext<'_>) {
-        let (id, log) = (replica.id(), replica.log());
+        let id = replica.id();
+        let log = replica.log();
         if let Some(cut) = self.cut.take() {
             if cut < self.compacted {
                 self.batches = last_batches(log);
@@ -167,7 +171,8 @@ impl History {
     pub fn judge(&self, replica: &Replica, cx: &mut CheckContext<'_>) {
         let mismatch =
             self.sessions.find_mismatch(replica.log()).or_else(|| misplaced(replica.log()));
-        let (id, knows) = (replica.id(), mismatch.is_none());
+        let id = replica.id();
+        let knows = mismatch.is_none();
         rule!(
             cx,
             LogKnowledge,
@@ -189,7 +194,8 @@ impl History {
     }
 
     pub fn audit(&mut self, replica: &Replica, latest: Timestamp, cx: &mut CheckContext<'_>) {
-        let (id, log) = (replica.id(), replica.log());
+        let id = replica.id();
+        let log = replica.log();
         self.sessions.forget(log, latest.saturating_sub(self.expiration));
         let is_first = || log.batches().next().is_some_and(|it| it.base == log.start_offset());
         let is_saved = (self.start == log.start_offset() || is_first())

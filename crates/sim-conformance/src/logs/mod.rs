@@ -91,8 +91,8 @@ impl Logs {
             if let Effect::Truncate { log, to } = effect
                 && let Some((history, replica)) = self.of(*log, broker)
             {
-                let (id, is_allowed) =
-                    (replica.id(), may_truncate(history, *to, replica, step, broker));
+                let id = replica.id();
+                let is_allowed = may_truncate(history, *to, replica, step, broker);
                 rule!(
                     cx,
                     JustReplica,
@@ -121,7 +121,8 @@ impl Logs {
             let Some((Request::Fetch(request), Response::Fetch(reply))) = step.received() else {
                 return;
             };
-            let (id, config) = (modeled.replica.id(), &broker.setup().broker);
+            let id = modeled.replica.id();
+            let config = &broker.setup().broker;
             let is_current = request.replica.is_some_and(|(_, epoch)| epoch == broker.epoch());
             for (sent, reply) in
                 request.partitions.iter().zip(&reply.partitions).filter(|_| is_current)
@@ -129,11 +130,13 @@ impl Logs {
                 let replica =
                     find_replica(broker, &sent.topic, sent.partition).filter(|it| it.id() == id);
                 let Some(replica) = replica else { continue };
-                let (now, effects) = (step.now.mono, step.effects);
+                let now = step.now.mono;
+                let effects = step.effects;
                 let mismatch = modeled
                     .on_response(&Exchange { sent, reply, now, config, replica, effects })
                     .err();
-                let (holds, message) = (mismatch.is_none(), mismatch.unwrap_or_default());
+                let holds = mismatch.is_none();
+                let message = mismatch.unwrap_or_default();
                 rule!(
                     cx,
                     LogKnowledge,
@@ -147,7 +150,9 @@ impl Logs {
 
     /// Updates a history after new metadata, which may have opened the log or changed its config.
     fn hosts(&mut self, replica: &Replica, step: &Step<'_>, cx: &mut CheckContext<'_>) {
-        let (id, log, run) = (replica.id(), replica.log(), step.scenario.phases.safety);
+        let id = replica.id();
+        let log = replica.log();
+        let run = step.scenario.phases.safety;
         if let Some(history) = self.histories.get_mut(&log.id()) {
             return history.configured(log, run);
         }
@@ -233,7 +238,8 @@ impl Logs {
                 *end = retention::active(replica.log()).max(*end);
             }
             Effect::Save { file: FileKey::LogStart(log), value } if let Some(replica) = of(log) => {
-                let (id, start) = (replica.id(), decode_offset(value).unwrap_or_default());
+                let id = replica.id();
+                let start = decode_offset(value).unwrap_or_default();
                 let is_allowed = retention::may_begin_at(start, replica, step, broker, cx);
                 rule!(
                     cx,
@@ -244,7 +250,8 @@ impl Logs {
             }
             Effect::Trim { log, .. } if let Some(replica) = of(log) => {
                 let mut before = step.effects.iter().take_while(|other| *other != effect);
-                let (id, key) = (replica.id(), FileKey::Producers(*log));
+                let id = replica.id();
+                let key = FileKey::Producers(*log);
                 let saves = |it: &Effect| matches!(it, Effect::Save { file, .. } if *file == key);
                 let is_allowed = replica.log().producers().is_empty()
                     || before.any(saves)
@@ -323,7 +330,8 @@ fn has_indexed_its_disk(
     broker: &Broker,
     cx: &mut CheckContext<'_>,
 ) {
-    let (id, start) = (replica.id(), replica.log().start_offset());
+    let id = replica.id();
+    let start = replica.log().start_offset();
     // The checkers receive this step's writes later, and drop a topic as soon as it is deleted.
     let writes_nothing =
         step.effects.iter().all(|it| matches!(it, Effect::Send { .. } | Effect::Respond { .. }));

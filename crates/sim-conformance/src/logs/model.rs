@@ -58,7 +58,10 @@ pub struct Model {
 
 impl Model {
     pub fn at(offset: Offset) -> Self {
-        let (start, end, flushed, flush_requested) = (offset, offset, offset, offset);
+        let start = offset;
+        let end = offset;
+        let flushed = offset;
+        let flush_requested = offset;
         Model { start, end, flushed, flush_requested, segments: vec![offset], ..Model::default() }
     }
 
@@ -141,8 +144,10 @@ impl Model {
     /// Moves an empty log back to `base`, so that it can accept the whole batch that contains its
     /// start offset.
     pub fn rewind(&mut self, base: Offset) {
-        (self.end, self.flushed, self.flush_requested, self.segments) =
-            (base, base, base, vec![base]);
+        self.end = base;
+        self.flushed = base;
+        self.flush_requested = base;
+        self.segments = vec![base];
     }
 
     /// Truncates the log. Here and below, `has_producers` refers to the state after the change.
@@ -262,8 +267,10 @@ impl Model {
         if start > end {
             return self.reset(start, has_producers);
         }
-        (self.start, self.end) = (start, end);
-        (self.flushed, self.flush_requested) = (Offset::ZERO, Offset::ZERO);
+        self.start = start;
+        self.end = end;
+        self.flushed = Offset::ZERO;
+        self.flush_requested = Offset::ZERO;
         self.segments = vec![self.first().map_or(start, |first| first.base_offset)];
         for number in 1..self.batches.len() {
             if self.is_full(&self.batches[number].header, topic) {

@@ -38,15 +38,16 @@ impl ModeledReplica {
             segments: log.segments().map(|segment| segment.base).collect(),
             writes: Vec::new(),
         };
-        let (has_gaps, may_forget) = (history.has_gaps, history.may_forget);
+        let has_gaps = history.has_gaps;
+        let may_forget = history.may_forget;
         let knows_flushes = history.flush_requested.is_some();
         ModeledReplica { replica: replica.clone(), model, has_gaps, may_forget, knows_flushes }
     }
 
     /// Compares the model with a log that went through the same change and produced `effects`.
     pub fn compare(&mut self, log: &Log, effects: &[Effect]) -> CheckResult {
-        let (mut wrote, mut expected) =
-            (writes(effects, log.id()), std::mem::take(&mut self.model.writes));
+        let mut wrote = writes(effects, log.id());
+        let mut expected = std::mem::take(&mut self.model.writes);
         if !self.knows_flushes {
             for writes in [&mut wrote, &mut expected] {
                 writes.retain(|it| !matches!(it, Write::Flush(_)));

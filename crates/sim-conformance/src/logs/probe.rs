@@ -58,7 +58,8 @@ impl Conformance {
         let Some(broker) = world.node(process).and_then(Process::broker) else { return };
         let seen =
             &mut self.processes[usize::try_from(process.0).expect("a process id fits in usize")];
-        let (logs, disk) = (&mut seen.logs, world.disk(process));
+        let logs = &mut seen.logs;
+        let disk = world.disk(process);
         if logs.inputs == 0 {
             logs.found = StartupCheckpoints::on(disk);
         }
@@ -96,7 +97,8 @@ impl Conformance {
             && logs.saving == 0
         {
             let probe = Probe { now, broker, replica, history, disk, stored };
-            let (id, mismatch) = (replica.id(), probe.run(rng).err());
+            let id = replica.id();
+            let mismatch = probe.run(rng).err();
             let holds = mismatch.is_none();
             rule!(
                 cx,
@@ -121,7 +123,8 @@ impl Logs {
             else {
                 continue;
             };
-            let (log, has_batches) = (replica.log(), !reply.records.chunks().is_empty());
+            let log = replica.log();
+            let has_batches = !reply.records.chunks().is_empty();
             let is_empty = log.batch_count() == 0 || log.start_offset() == log.end_offset();
             let is_relevant = reply.diverging.is_some()
                 || reply.log_start_offset > log.start_offset()

@@ -70,7 +70,8 @@ impl Image {
     }
 
     fn disk_state(self, log: &Log) -> (SurvivedLog, Survived) {
-        let (headers, chunks) = (self.headers.into(), self.chunks);
+        let headers = self.headers.into();
+        let chunks = self.chunks;
         let on_disk = SurvivedLog { log: log.id(), name: Arc::clone(log.name()), headers, chunks };
         (on_disk, Survived { files: self.files.into_iter().collect(), logs: Vec::new() })
     }
@@ -200,7 +201,8 @@ pub fn open(
     out: &mut Effects,
     rng: &mut Rng,
 ) -> Result<Option<Log>, String> {
-    let (old, model) = (&modeled.replica.log().clone(), &mut modeled.model);
+    let old = &modeled.replica.log().clone();
+    let model = &mut modeled.model;
     if model.batches.is_empty() && model.start < model.end {
         return Ok(None);
     }
@@ -223,7 +225,8 @@ pub fn open(
     let saved = image.files.get(&FileKey::LogStart(old.id())).and_then(|it| decode_offset(it));
     // An epoch may decrease after a deleted batch, but not after one whose deletion was lost.
     let decreases = |pair: &[Stored]| {
-        let (before, batch) = (&pair[0].header, &pair[1].header);
+        let before = &pair[0].header;
+        let batch = &pair[1].header;
         before.leader_epoch > batch.leader_epoch && Some(before.last_offset()) >= saved
     };
     let whole = model.batches[..whole].windows(2).position(decreases).unwrap_or(whole);

@@ -15,8 +15,11 @@ use crate::responses::find_replica;
 
 /// Checks a log's periodic maintenance. For `compacted`, see [`super::Logs`].
 pub fn periodic(replica: &Replica, compacted: Offset, step: &Step<'_>, cx: &mut CheckContext<'_>) {
-    let (id, log, topic) = (replica.id(), replica.log(), &replica.log().config().topic);
-    let (start, active) = (log.start_offset(), active(log));
+    let id = replica.id();
+    let log = replica.log();
+    let topic = &replica.log().config().topic;
+    let start = log.start_offset();
+    let active = active(log);
     let skew = (step.now.wall.0 - millis(step.now.mono.since(Instant::ZERO))) / 100;
     let mut check_pending = |task: &str, progress: i64| {
         let is_allowed = cx.may_be_pending(
@@ -97,7 +100,8 @@ pub fn may_begin_at(
     let Some(newest) = newest.filter(|_| !is_requested && !step.applies_metadata()) else {
         return true;
     };
-    let (log, topic) = (replica.log(), &replica.log().config().topic);
+    let log = replica.log();
+    let topic = &replica.log().config().topic;
     if let Some((_, Response::Fetch(reply))) = step.received() {
         let mut reply = reply.partitions.iter().filter(|it| is_match(&it.topic, it.partition));
         return reply.any(|reply| start <= reply.log_start_offset);

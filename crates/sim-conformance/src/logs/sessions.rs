@@ -233,9 +233,11 @@ impl SessionModel {
         if self.epoch != batch.producer_epoch {
             self.window.clear();
         }
-        (self.epoch, self.timestamp) = (batch.producer_epoch, batch.timestamp);
+        self.epoch = batch.producer_epoch;
+        self.timestamp = batch.timestamp;
         if let Some(epoch) = batch.coordinator_epoch() {
-            (self.open, self.coordinator_epoch) = (None, Some(epoch));
+            self.open = None;
+            self.coordinator_epoch = Some(epoch);
         } else if batch.is_transactional {
             self.open.get_or_insert(batch.base);
         }

@@ -48,7 +48,8 @@ struct Walk<'a> {
 }
 
 pub fn walk(probe: &Probe<'_>, rng: &mut Rng) -> CheckResult {
-    let (replica, ctx) = (probe.replica, context(probe.broker, probe.now));
+    let replica = probe.replica;
+    let ctx = context(probe.broker, probe.now);
     let Some(state) = ctx.image.partition(replica.id()) else { return Ok(()) };
     let state = PartitionImage {
         leader: NodeId(i32::MAX),
@@ -106,7 +107,8 @@ impl Walk<'_> {
     /// Picks an offset within the log, or next to a log or segment boundary.
     fn offset(&mut self) -> Offset {
         let model = &self.modeled.model;
-        let (start, end) = (model.start, model.end);
+        let start = model.start;
+        let end = model.end;
         let within = start + self.rng.below((end - start).unsigned_abs() + 1).cast_signed();
         let segment = self.rng.pick(&model.segments);
         let offset = self.rng.pick(&[start, end, end, end, segment, within, within]);
@@ -131,7 +133,8 @@ impl Walk<'_> {
             self.image.files.insert(self.epochs_file(), older);
         }
         self.operations.push(format!("was reopened ({end:?})"));
-        let (now, out) = (self.ctx.now, &mut Effects::new());
+        let now = self.ctx.now;
+        let out = &mut Effects::new();
         let log = restart::open(&mut self.modeled, &mut self.image, end, now, out, self.rng)?;
         if let Some(log) = log {
             let mut replica = Replica::new(self.modeled.replica.id(), log);
@@ -154,16 +157,20 @@ impl Walk<'_> {
     /// Applies a retention limit that falls exactly on a segment boundary.
     fn retain(&mut self) -> CheckResult {
         let segments: Vec<_> = self.log().segments().copied().collect();
-        let (edge, less, now) = (self.rng.pick(&segments), self.rng.below(2), self.ctx.now);
+        let edge = self.rng.pick(&segments);
+        let less = self.rng.below(2);
+        let now = self.ctx.now;
         let age = (now.wall.0 - edge.max_timestamp.0).unsigned_abs().saturating_sub(less);
         let bytes = size(self.modeled.model.since(edge.base)) + less;
         let limits = [(Some(Duration::from_millis(age)), None), (None, Some(bytes))];
-        let ((retention, retention_bytes), cleanup_policy) = (self.rng.pick(&limits), Delete);
+        let (retention, retention_bytes) = self.rng.pick(&limits);
+        let cleanup_policy = Delete;
         let topic = TopicConfig::clone(&self.log().config().topic);
         let topic = TopicConfig { cleanup_policy, retention, retention_bytes, ..topic };
         self.operations
             .push(format!("applied a retention of {retention:?} or {retention_bytes:?} bytes"));
-        let (mut replica, out) = (self.modeled.replica.clone(), &mut Effects::new());
+        let mut replica = self.modeled.replica.clone();
+        let out = &mut Effects::new();
         replica.update_config(Arc::new(topic));
         let committed = replica.high_watermark();
         self.modeled.model.retain(replica.log(), now.wall, committed);
@@ -174,12 +181,15 @@ impl Walk<'_> {
     }
 
     fn fetch(&mut self) -> CheckResult {
-        let (mut replica, out) = (self.modeled.replica.clone(), &mut Effects::new());
+        let mut replica = self.modeled.replica.clone();
+        let out = &mut Effects::new();
         self.ctx.now.mono += self.ctx.config.replica_fetch_backoff;
         let mut sent = replica.fetch_request(&self.ctx).ok_or("the end of its fetch backoff")?;
         let mut reply = FetchedPartition::refused(&sent, ErrorCode::None);
-        (reply.high_watermark, reply.log_start_offset) = (self.offset(), self.offset());
-        let (offset, near) = (self.offset(), self.offset());
+        reply.high_watermark = self.offset();
+        reply.log_start_offset = self.offset();
+        let offset = self.offset();
+        let near = self.offset();
         let epoch = self.log().epoch_at(near).map_or(0, |it| it.0) + self.rng.pick(&[-1, 0, 0, 1]);
         let leader = LogPoint { epoch: LeaderEpoch(epoch.max(0)), offset };
         match self.rng.below(8) {
@@ -206,7 +216,9 @@ impl Walk<'_> {
             .push(format!("received {} with {offsets:?} and {:?}", reply.error, reply.diverging));
         replica.fetched(&self.ctx, &sent, &reply, out);
         replica.check();
-        let (now, config, effects) = (self.ctx.now.mono, self.ctx.config, out.as_slice());
+        let now = self.ctx.now.mono;
+        let config = self.ctx.config;
+        let effects = out.as_slice();
         let is_left_behind = !reply.error.is_ok()
             && reply.log_start_offset >= self.modeled.model.end
             && reply.log_start_offset > self.modeled.model.start;
@@ -246,8 +258,10 @@ impl Walk<'_> {
 
     /// Restamps batches of the run as a later leader's batches, at or near the clone's log end.
     fn batches(&mut self) -> Vec<Bytes> {
-        let (stored, model) = (self.probe.stored, &self.modeled.model);
-        let (mut base, is_empty) = (model.end, model.start == model.end);
+        let stored = self.probe.stored;
+        let model = &self.modeled.model;
+        let mut base = model.end;
+        let is_empty = model.start == model.end;
         let mut epoch = self.earlier_epoch().unwrap_or(self.epoch);
         let is_open_at =
             |base| self.log().producers().iter().any(|it| it.1.transaction_start >= Some(base));
@@ -258,7 +272,8 @@ impl Walk<'_> {
             base += 2;
         }
         let count = 1 + self.rng.index(4);
-        let (first, invalid) = (self.rng.index(stored.len().max(1)), self.rng.index(6 * count));
+        let first = self.rng.index(stored.len().max(1));
+        let invalid = self.rng.index(6 * count);
         let mut chunks = Vec::new();
         for (number, batch) in stored.iter().cycle().skip(first).take(count).enumerate() {
             let mut chunk = stamp(&batch.bytes, base, epoch);
@@ -284,7 +299,8 @@ impl Walk<'_> {
     /// Returns an epoch before that of the last deleted batch, which is possible after an unclean
     /// election.
     fn earlier_epoch(&self) -> Option<LeaderEpoch> {
-        let (model, snapshot) = (&self.modeled.model, self.image.snapshot(self.log()));
+        let model = &self.modeled.model;
+        let snapshot = self.image.snapshot(self.log());
         let is_free = model.epochs.is_empty() && snapshot.is_none_or(|it| it.0.offset <= model.end);
         let last = model.last().filter(|last| is_free && last.leader_epoch.0 > 0)?;
         Some(LeaderEpoch(last.leader_epoch.0 - 1))

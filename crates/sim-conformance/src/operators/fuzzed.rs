@@ -53,7 +53,8 @@ impl Fuzzer<'_> {
     }
 
     pub fn order(&mut self) -> Request {
-        let (timeout, validate_only) = (Duration::ZERO, self.rng.chance(1, 8));
+        let timeout = Duration::ZERO;
+        let validate_only = self.rng.chance(1, 8);
         let some_or_all = self.rng.chance(2, 3).then(|| self.some(Self::partition));
         match self.rng.below(16) {
             0 | 1 => {
@@ -161,7 +162,8 @@ impl Fuzzer<'_> {
 
     fn other_resource(&mut self) -> (ConfigResource, Vec<AlterConfig>) {
         let (kind, name, value, _) = self.rng.pick(&SAMPLES);
-        let (node, owner) = (self.broker(), self.biased(&["stray"], &[""]).into());
+        let node = self.broker();
+        let owner = self.biased(&["stray"], &[""]).into();
         let resource = match kind {
             ConfigResource::BROKER => ConfigResource::Broker(self.rng.pick(&[None, Some(node)])),
             ConfigResource::GROUP => ConfigResource::Group(owner),

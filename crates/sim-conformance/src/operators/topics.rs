@@ -63,7 +63,8 @@ impl AdminChange<'_> {
     }
 
     fn create_one(self, topic: &CreatableTopic, is_single: bool) -> Result<bool, ErrorCode> {
-        let (name, names) = (&topic.name, &self.old.names);
+        let name = &topic.name;
+        let names = &self.old.names;
         require(topic_name_fault(name).is_none(), ErrorCode::InvalidTopicException)?;
         require(!names.contains_key(name), ErrorCode::TopicAlreadyExists)?;
         require(!names.keys().any(|it| collide(it, name)), ErrorCode::InvalidTopicException)?;
@@ -197,8 +198,8 @@ fn is_spread(created: &[&PartitionImage], old: &Image) -> bool {
                     taken.iter().filter(|it| rack.is_some() && old.brokers[it].rack == *rack);
                 let leads = placed.iter().filter(|it| index == 0 && it.first() == Some(node));
                 let hosts = placed.iter().filter(|it| it.contains(node));
-                let (same_rack, has_choice) =
-                    (same_rack.count(), state.replicas.len() < old.brokers.len());
+                let same_rack = same_rack.count();
+                let has_choice = state.replicas.len() < old.brokers.len();
                 (
                     has_choice.then_some(same_rack),
                     !old.is_active(*node),

@@ -35,8 +35,9 @@ impl ElectionState {
     /// Checks the initial role. A node never starts as a leader or a follower based on its disk
     /// (KAFKA-10527).
     pub fn started(at: StepView<'_>, cx: &mut CheckContext<'_>) -> Self {
-        let (role, epoch, (saved, voted)) =
-            (at.raft.role(), at.raft.epoch(), at.raft.durable_vote());
+        let role = at.raft.role();
+        let epoch = at.raft.epoch();
+        let (saved, voted) = at.raft.durable_vote();
         let voted_for_self = voted == Some(at.raft.key());
         let is_allowed = epoch.0 == saved.0.max(at.raft.last().epoch.0)
             && (role == RaftRole::Unattached || (role == RaftRole::Resigned && voted_for_self));
@@ -99,8 +100,8 @@ impl ElectionState {
     }
 
     pub fn begin(&mut self, role: RaftRole, leader: Option<NodeId>, at: StepView<'_>) {
-        let (election, is_sole_voter) =
-            (at.step.scenario.quorum.election_timeout, at.voters() == 1);
+        let election = at.step.scenario.quorum.election_timeout;
+        let is_sole_voter = at.voters() == 1;
         match role {
             RaftRole::Leader => self.resign_at((!is_sole_voter).then_some(at.now()), at),
             RaftRole::Follower => self.on_leader_response(at),
@@ -113,8 +114,11 @@ impl ElectionState {
             | RaftRole::Prospective
             | RaftRole::Candidate => self.wait(election, 2 * election, at),
         }
-        (self.role, self.leader, self.is_new) = (role, leader, true);
-        (self.has_leader_alive, self.has_lost) = (false, false);
+        self.role = role;
+        self.leader = leader;
+        self.is_new = true;
+        self.has_leader_alive = false;
+        self.has_lost = false;
         self.is_granted.clear();
         self.count_votes(at);
     }
@@ -146,7 +150,8 @@ impl ElectionState {
         let is_newer =
             epoch > self.epoch || (epoch == self.epoch && leader.is_some() && looks_for_leader);
         if epoch > self.epoch {
-            (self.epoch, self.voted) = (epoch, None);
+            self.epoch = epoch;
+            self.voted = None;
         }
         if is_newer {
             self.attach(leader, at);
@@ -168,7 +173,8 @@ impl ElectionState {
         let has_won = 2 * (granted + 1) > at.voters() && self.is_saved(at);
         let has_lost = 2 * rejected >= at.voters();
         if self.role == RaftRole::Prospective && has_won {
-            (self.epoch, self.voted) = (self.epoch.next(), Some(at.raft.key()));
+            self.epoch = self.epoch.next();
+            self.voted = Some(at.raft.key());
             self.begin(RaftRole::Candidate, None, at);
         } else if self.role == RaftRole::Prospective && has_lost {
             self.attach(self.leader, at);

@@ -45,7 +45,8 @@ impl Following {
     }
 
     pub fn stop(&mut self) {
-        (self.in_flight, self.download) = (None, None);
+        self.in_flight = None;
+        self.download = None;
     }
 
     pub fn fetch_next(&mut self) {
@@ -60,7 +61,8 @@ impl Following {
     /// Records a failed fetch. An observer drops its leader immediately.
     pub fn fails(&mut self, election: &mut ElectionState, at: StepView<'_>) {
         let (min, max) = links::pause(self.failures, at);
-        (self.pause, self.failures) = ((at.now() + min, at.now() + max), self.failures + 1);
+        self.pause = (at.now() + min, at.now() + max);
+        self.failures = self.failures + 1;
         if !at.raft.is_voter() {
             self.fetch_next();
             if election.role == RaftRole::Follower {
@@ -148,7 +150,8 @@ impl Following {
         election: &ElectionState,
         at: StepView<'_>,
     ) -> bool {
-        let (raft, config) = (at.raft, &at.step.scenario.quorum);
+        let raft = at.raft;
+        let config = &at.step.scenario.quorum;
         let is_valid = if let Request::QuorumFetch(fetch) = &*sent.request {
             let last = raft.last();
             (fetch.replica, fetch.epoch) == (raft.key(), election.epoch)
@@ -189,7 +192,8 @@ fn check_log(
     at: StepView<'_>,
     cx: &mut CheckContext<'_>,
 ) -> bool {
-    let (last, high_watermark) = (at.raft.last(), at.raft.high_watermark());
+    let last = at.raft.last();
+    let high_watermark = at.raft.high_watermark();
     if let Some(point) = reply.diverging {
         let is_cut = last.offset <= point.offset && last.epoch <= point.epoch;
         let keeps_enough = request.last_fetched_epoch.0 > point.epoch.0 || last == point;
@@ -202,12 +206,16 @@ fn check_log(
         );
         return last.offset < request.fetch_offset;
     }
-    let (mut count, mut end, mut epoch) = (0, request.fetch_offset, request.last_fetched_epoch.0);
+    let mut count = 0;
+    let mut end = request.fetch_offset;
+    let mut epoch = request.last_fetched_epoch.0;
     for header in reply.batches.iter().map_while(|batch| record::verify(batch).ok()) {
         if header.base_offset != end || !(epoch..=reply.epoch.0).contains(&header.leader_epoch.0) {
             break;
         }
-        (count, end, epoch) = (count + 1, header.last_offset().next(), header.leader_epoch.0);
+        count = count + 1;
+        end = header.last_offset().next();
+        epoch = header.leader_epoch.0;
     }
     rule!(
         cx,

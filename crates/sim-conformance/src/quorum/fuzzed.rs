@@ -29,7 +29,9 @@ pub fn probe_clone(node: &Node, at: StepView<'_>, cx: &mut CheckContext<'_>) {
     if let Some(leading) = &node.leading {
         leading.describes(at, cx);
     }
-    let (mut node, mut raft, mut requests) = (node.clone(), at.raft.clone(), at.requests.clone());
+    let mut node = node.clone();
+    let mut raft = at.raft.clone();
+    let mut requests = at.requests.clone();
     let mut rng = Rng::from_number(at.now().as_nanos());
     let name = format!("a clone of {}, probed with fuzzed requests,", cx.name);
     let cx = &mut CheckContext { name: &name, checkers: cx.checkers, obligations: cx.obligations };
@@ -60,22 +62,24 @@ struct Fuzzer<'a> {
 impl Fuzzer<'_> {
     /// Picks a point at or next to the start or the end of the node's log.
     fn point(&mut self) -> LogPoint {
-        let (start, last) = (self.node.storage.start, self.raft.last());
+        let start = self.node.storage.start;
+        let last = self.raft.last();
         let near = self.rng.pick(&[start, last, last]);
         let epoch = LeaderEpoch((near.epoch.0 + self.rng.pick(&[-1, 0, 0, 1])).max(0));
         LogPoint { epoch, offset: (near.offset + self.rng.pick(&[-1, 0, 0, 1])).max(Offset::ZERO) }
     }
 
     fn request(&mut self) -> Request {
-        let (local, election) = (self.raft.key(), &self.node.election);
+        let local = self.raft.key();
+        let election = &self.node.election;
         let epoch = QuorumEpoch((election.epoch.0 + self.rng.pick(&[-1, 0, 0, 0, 1])).max(0));
         let is_other = |key: &ReplicaKey| key.node != local.node && key.directory != Uuid::ZERO;
         let others: Vec<ReplicaKey> = self.node.voters.iter().copied().filter(is_other).collect();
         if others.is_empty() || self.rng.chance(1, 3) {
             return self.fetch(epoch, others.first().map_or(NodeId(0), |it| it.node));
         }
-        let (other, wiped) =
-            (self.rng.pick(&others), ReplicaKey { directory: Uuid::ZERO, ..local });
+        let other = self.rng.pick(&others);
+        let wiped = ReplicaKey { directory: Uuid::ZERO, ..local };
         let voter = self.rng.pick(&[local, local, local, local, wiped]);
         // An epoch has only one leader.
         let leader = election.leader.filter(|_| epoch == election.epoch).unwrap_or(other.node);
@@ -90,7 +94,8 @@ impl Fuzzer<'_> {
             kind => {
                 let non_voter = ReplicaKey { node: NodeId(0), directory: Uuid::ZERO };
                 let candidate = if self.rng.chance(1, 8) { non_voter } else { other };
-                let (last, pre_vote) = (self.point(), kind == 2);
+                let last = self.point();
+                let pre_vote = kind == 2;
                 Request::Vote(VoteRequest { epoch, candidate, voter, last, pre_vote })
             }
         }
@@ -98,7 +103,8 @@ impl Fuzzer<'_> {
 
     /// Builds a fetch from a node with a new disk, which is therefore not a voter (KIP-853).
     fn fetch(&mut self, epoch: QuorumEpoch, node: NodeId) -> Request {
-        let (replica, point) = (ReplicaKey { node, directory: Uuid::ZERO }, self.point());
+        let replica = ReplicaKey { node, directory: Uuid::ZERO };
+        let point = self.point();
         if self.rng.chance(1, 3) {
             let newest = self.raft.snapshot_point().unwrap_or(point);
             let size = self.node.storage.snapshot_file.as_ref().map_or(0, |file| file.len());

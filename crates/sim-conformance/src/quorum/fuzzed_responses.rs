@@ -26,8 +26,11 @@ pub fn probe_clone(node: &Node, at: StepView<'_>, cx: &mut CheckContext<'_>) {
     if node.election.role != RaftRole::Follower {
         return;
     }
-    let (mut node, mut raft, mut requests) = (node.clone(), at.raft.clone(), at.requests.clone());
-    let (mut now, rng) = (at.step.now, &mut Rng::from_number(at.now().as_nanos()));
+    let mut node = node.clone();
+    let mut raft = at.raft.clone();
+    let mut requests = at.requests.clone();
+    let mut now = at.step.now;
+    let rng = &mut Rng::from_number(at.now().as_nanos());
     let name = format!("a clone of {}, probed with fuzzed responses,", cx.name);
     let cx = &mut CheckContext { name: &name, checkers: cx.checkers, obligations: cx.obligations };
     // A clone of only the quorum node does not serve queued requests.
@@ -64,7 +67,8 @@ pub fn probe_clone(node: &Node, at: StepView<'_>, cx: &mut CheckContext<'_>) {
 }
 
 fn fetched(raft: &Raft, rng: &mut Rng) -> QuorumFetchResponse {
-    let (last, epoch) = (raft.last(), LeaderEpoch(raft.epoch().0));
+    let last = raft.last();
+    let epoch = LeaderEpoch(raft.epoch().0);
     let batch = |offset, epoch| {
         let mut batch = Builder::new().at(offset, epoch);
         batch.append(Timestamp(0), None, None);
@@ -80,7 +84,10 @@ fn fetched(raft: &Raft, rng: &mut Rng) -> QuorumFetchResponse {
         batches: Vec::new(),
     };
     match rng.below(10) {
-        0 => (reply.epoch, reply.leader) = (QuorumEpoch(epoch.0 - 1), None),
+        0 => {
+            reply.epoch = QuorumEpoch(epoch.0 - 1);
+            reply.leader = None;
+        }
         1 => reply.diverging = Some(last),
         2 => reply.snapshot = Some(LogPoint { offset: raft.high_watermark(), ..last }),
         3 => reply.batches = batch(last.offset.next(), epoch),

@@ -116,7 +116,8 @@ impl Leading {
             let caught_up =
                 [Some(now), progress.matched].into_iter().flatten().find(|it| end >= it.1);
             progress.caught_up = progress.caught_up.max(caught_up.map(|(when, _)| when));
-            (progress.matched, progress.end) = (Some(now), progress.end.max(end));
+            progress.matched = Some(now);
+            progress.end = progress.end.max(end);
         }
         self.replicas.insert(replica, progress);
     }
@@ -142,8 +143,8 @@ impl Leading {
             |end: &Offset| 2 * ends.clone().filter(|it| it >= end).count() > at.voters();
         // KAFKA-12619.
         let replicated = ends.clone().filter(|end| *end > self.epoch_start && has_majority(end));
-        let (actual, expected) =
-            (at.raft.high_watermark(), replicated.fold(before.high_watermark, Offset::max));
+        let actual = at.raft.high_watermark();
+        let expected = replicated.fold(before.high_watermark, Offset::max);
         rule!(
             cx,
             JustVoter,
@@ -184,7 +185,8 @@ impl Leading {
 
     /// Checks the DescribeQuorum data (KIP-836).
     pub fn describes(&self, at: StepView<'_>, cx: &mut CheckContext<'_>) {
-        let (now, reply) = (at.step.now, at.raft.describe(at.step.now));
+        let now = at.step.now;
+        let reply = at.raft.describe(at.step.now);
         let time = |then: Option<Instant>| {
             then.map_or(Timestamp::NONE, |then| now.wall.saturating_sub(now.mono.since(then)))
         };

@@ -211,7 +211,8 @@ impl Node {
             else {
                 continue;
             };
-            let (request, reply) = (&*sent.request, sent.response);
+            let request = &*sent.request;
+            let reply = sent.response;
             rule!(
                 cx,
                 JustVoter,
@@ -286,7 +287,8 @@ impl Node {
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other requests are fetches")]
     fn sends(&mut self, sent: &SentRequest, at: StepView<'_>, cx: &mut CheckContext<'_>) {
-        let (election, key) = (&self.election, at.raft.key());
+        let election = &self.election;
+        let key = at.raft.key();
         let is_allowed = match &*sent.request {
             Request::Vote(vote) => {
                 self.voters.insert(vote.voter);

@@ -96,8 +96,8 @@ impl Damage {
                 rot(batch, Damage::Rotten(index))
             }
         });
-        let (name, headers) = (Arc::new(LogName::Metadata), Bytes::new());
-        let log = SurvivedLog { log: LOG, name, headers, chunks: chunks.collect() };
+        let name = Arc::new(LogName::Metadata);
+        let log = SurvivedLog { log: LOG, name, headers: Bytes::new(), chunks: chunks.collect() };
         let vote = (FileKey::QuorumState, rot(vote, Damage::RottenVote));
         let snapshot = snapshot.map(|it| (FileKey::Snapshot, rot(it, Damage::RottenSnapshot)));
         let files = (self != Damage::NoVote).then_some(vote).into_iter().chain(snapshot);
@@ -129,7 +129,8 @@ fn config(key: ReplicaKey, at: StepView<'_>) -> Arc<ServerConfig> {
 }
 
 pub fn probe_clone(storage: &Storage, at: StepView<'_>, cx: &mut CheckContext<'_>) {
-    let (local, snapshot) = (at.raft.key(), storage.snapshot_file.as_ref());
+    let local = at.raft.key();
+    let snapshot = storage.snapshot_file.as_ref();
     let start = storage.snapshot.unwrap_or_default().offset;
     let entries: Vec<&Entry> = at.raft.entries(start).take(BATCHES).collect();
     // Only the files saved in this incarnation are known.
@@ -141,9 +142,11 @@ pub fn probe_clone(storage: &Storage, at: StepView<'_>, cx: &mut CheckContext<'_
         return;
     };
     let mut rng = Rng::from_number(at.now().as_nanos());
-    let (damage, is_voter) = (Damage::draw(&mut rng, snapshot.is_some()), rng.chance(2, 3));
+    let damage = Damage::draw(&mut rng, snapshot.is_some());
+    let is_voter = rng.chance(2, 3);
     let key = if is_voter { local } else { ReplicaKey { directory: Uuid::ZERO, ..local } };
-    let (disk, mut out) = (damage.disk(&entries, vote, snapshot), Effects::new());
+    let disk = damage.disk(&entries, vote, snapshot);
+    let mut out = Effects::new();
     let copy = Raft::start(&config(local, at), key, rng, at.step.now, &disk, LOG, &mut out);
     let must_halt = damage == Damage::RottenVote || (is_voter && damage.is_loss());
     let keeps_vote = match damage == Damage::NoVote {

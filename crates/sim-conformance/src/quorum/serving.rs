@@ -71,7 +71,8 @@ fn divergence(
     start: LogPoint,
     raft: &Raft,
 ) -> (Option<LogPoint>, Option<LogPoint>) {
-    let (offset, epoch) = (fetch.fetch_offset, fetch.last_fetched_epoch.0);
+    let offset = fetch.fetch_offset;
+    let epoch = fetch.last_fetched_epoch.0;
     let is_gone = offset < start.offset
         || epoch < start.epoch.0
         || (offset == start.offset && epoch != start.epoch.0);
@@ -131,16 +132,18 @@ pub fn fetches(leading: &Leading, at: StepView<'_>, cx: &mut CheckContext<'_>) {
         return;
     }
     for sent in &at.step.responses {
-        let (Request::QuorumFetch(fetch), Response::QuorumFetch(reply)) =
-            (&*sent.request, sent.response)
-        else {
+        let Request::QuorumFetch(fetch) = &*sent.request else {
+            continue;
+        };
+        let Response::QuorumFetch(reply) = sent.response else {
             continue;
         };
         if !reply.error.is_ok() || reply.snapshot.or(reply.diverging).is_some() {
             continue;
         }
         let limit = usize::try_from(at.step.scenario.quorum.fetch_max_bytes).unwrap_or(usize::MAX);
-        let (end, mut size) = (readable(fetch), 0);
+        let end = readable(fetch);
+        let mut size = 0;
         let expected = raft.entries(fetch.fetch_offset).take_while(|entry| {
             let is_first = size == 0;
             size += entry.batch.len();

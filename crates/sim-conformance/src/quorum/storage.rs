@@ -66,7 +66,8 @@ impl Storage {
         let start = self.start.offset;
         step.effects.iter().for_each(|effect| self.writes(effect, at, cx));
         self.drops(start, at, cx);
-        let (flushed, end) = (raft.flushed_end(), raft.end_offset());
+        let flushed = raft.flushed_end();
+        let end = raft.end_offset();
         let is_flushed = flushed == end || self.flushes.is_some();
         let is_valid = flushed <= self.flushed || !raft.is_voter();
         let is_allowed = is_flushed && is_valid;
@@ -76,8 +77,10 @@ impl Storage {
             is_allowed,
             "did not flush metadata, or considered it flushed too early"
         );
-        (self.flushed, self.end) = (flushed, end);
-        (self.high_watermark, self.snapshot) = (raft.high_watermark(), raft.snapshot_point());
+        self.flushed = flushed;
+        self.end = end;
+        self.high_watermark = raft.high_watermark();
+        self.snapshot = raft.snapshot_point();
         let is_trimmed = leads || self.start == self.snapshot.unwrap_or_default();
         let is_allowed = is_trimmed && raft.start_offset() == self.start.offset;
         rule!(cx, LogKeeping, is_allowed, "has a metadata log that does not start at its snapshot");
@@ -104,7 +107,8 @@ impl Storage {
             let is_allowed = is_fetched || unsaved(at.raft, |_| true) >= limit;
             rule!(cx, LogKeeping, is_allowed, "wrote a metadata snapshot before one was due");
         } else if let Effect::Note(Event::Snapshot { point, .. }) = effect {
-            (self.start, self.flushed) = (*point, self.flushed.max(point.offset));
+            self.start = *point;
+            self.flushed = self.flushed.max(point.offset);
         }
         if is_second {
             rule!(cx, LogKeeping, false, "repeated a metadata write that was still in progress");

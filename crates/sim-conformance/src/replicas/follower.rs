@@ -110,7 +110,8 @@ pub fn matches_fetch(replica: &Replica, part: &FetchPartition) -> bool {
 }
 
 fn ignores(replica: &Replica, step: &Step<'_>, cx: &mut CheckContext<'_>) {
-    let (id, log_id) = (replica.id(), replica.log().id());
+    let id = replica.id();
+    let log_id = replica.log().id();
     let changes = step.effects.iter().any(|effect| {
         matches!(effect, Effect::Append { log, .. } | Effect::Truncate { log, .. }
             if *log == log_id)
@@ -123,7 +124,8 @@ fn ignores(replica: &Replica, step: &Step<'_>, cx: &mut CheckContext<'_>) {
 /// Checks that nothing remains of later epochs, and no more of the leader's epoch than the leader
 /// has (KIP-279).
 fn truncates(replica: &Replica, leader: LogPoint, cx: &mut CheckContext<'_>) {
-    let (id, log) = (replica.id(), replica.log());
+    let id = replica.id();
+    let log = replica.log();
     let last = log.batches().last().filter(|last| last.last >= log.start_offset());
     let is_cut = last.is_none_or(|last| (last.epoch, last.last) < (leader.epoch, leader.offset));
     rule!(cx, JustReplica, is_cut, "kept batches of {id} that its leader does not have");
@@ -135,7 +137,8 @@ fn copies(
     reply: &FetchedPartition,
     cx: &mut CheckContext<'_>,
 ) {
-    let (id, log) = (replica.id(), replica.log());
+    let id = replica.id();
+    let log = replica.log();
     // The replica was removed and has been recreated empty.
     if log.end_offset() < part.fetch_offset {
         return;

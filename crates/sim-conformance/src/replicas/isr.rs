@@ -61,7 +61,8 @@ impl Leadership {
         broker: &Broker,
         cx: &mut CheckContext<'_>,
     ) {
-        let (id, old) = (replica.id(), self.isr.replace(view.clone()));
+        let id = replica.id();
+        let old = self.isr.replace(view.clone());
         let is_same = old.as_ref().is_some_and(|old| {
             (old.partition_epoch, &old.committed) == (view.partition_epoch, &view.committed)
         });
@@ -182,7 +183,8 @@ impl Leadership {
         cx: &mut CheckContext<'_>,
     ) {
         let Some((proposal, isr)) = self.proposal_for(sent) else { return };
-        (proposal.sends, proposal.sent) = (proposal.sends + 1, step.now.mono);
+        proposal.sends = proposal.sends + 1;
+        proposal.sent = step.now.mono;
         proposal.lost_at = proposal.in_flight.replace(step.now.mono).or(proposal.lost_at);
         let is_named = |node: &NodeId| sent.new_isr.iter().any(|(it, _)| it == node);
         if let Some(node) =

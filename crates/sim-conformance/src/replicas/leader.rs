@@ -90,7 +90,8 @@ impl Leadership {
         replica: &Replica,
         step: &Step<'_>,
     ) {
-        let (now, leader_end) = (step.now.mono, replica.log().end_offset());
+        let now = step.now.mono;
+        let leader_end = replica.log().end_offset();
         let follower = self.followers.entry(node).or_insert_with(|| Follower::new(now, false));
         let caught_up = match follower.last {
             _ if end >= leader_end => Some(now),
@@ -148,7 +149,8 @@ impl Leadership {
     ) {
         let has_advanced = offset > std::mem::replace(&mut self.high_watermark, offset);
         if has_advanced && is_single(step) {
-            let (id, is_allowed) = (replica.id(), offset <= self.replicated(replica, broker));
+            let id = replica.id();
+            let is_allowed = offset <= self.replicated(replica, broker);
             rule!(
                 cx,
                 JustReplica,
@@ -188,7 +190,8 @@ impl Leadership {
         });
         let expected = joining
             .fold(self.replicated(replica, broker), |expected, (_, it)| expected.min(it.end));
-        let (id, has) = (replica.id(), replica.high_watermark() >= expected);
+        let id = replica.id();
+        let has = replica.high_watermark() >= expected;
         rule!(
             cx,
             JustReplica,
@@ -205,7 +208,8 @@ impl Leadership {
         broker: &Broker,
         cx: &mut CheckContext<'_>,
     ) {
-        let (id, hwm) = (replica.id(), replica.high_watermark());
+        let id = replica.id();
+        let hwm = replica.high_watermark();
         if self.replicated(replica, broker) > hwm {
             let limit = 2 * step.scenario.broker.replica_lag_time_max;
             let is_allowed = cx.may_be_pending(("commit", id, hwm), limit);

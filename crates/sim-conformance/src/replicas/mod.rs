@@ -169,7 +169,8 @@ impl Leaderships {
                     if let Some((leadership, replica)) = self.of(sent.partition, broker) {
                         leadership.sends(sent, replica, step, cx);
                         let mismatch = probe::respond(sent, replica, broker, step.now).err();
-                        let (id, holds) = (replica.id(), mismatch.is_none());
+                        let id = replica.id();
+                        let holds = mismatch.is_none();
                         let message = mismatch.unwrap_or_default();
                         rule!(
                             cx,
@@ -263,7 +264,8 @@ pub(super) fn context(broker: &Broker, now: Now) -> Context<'_> {
 }
 
 fn roles(broker: &Broker, cx: &mut CheckContext<'_>) {
-    let (me, image) = (broker.setup().server.node, broker.image());
+    let me = broker.setup().server.node;
+    let image = broker.image();
     let assigned = || image.partitions().filter(|(_, state)| state.replicas.contains(&me));
     let hosts = assigned().map(|(id, _)| id).eq(broker.replicas().map(|(id, _)| id));
     rule!(cx, JustReplica, hosts, "hosts a set of partitions that differs from its metadata");

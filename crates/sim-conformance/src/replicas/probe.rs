@@ -32,19 +32,22 @@ pub fn respond(
     broker: &Broker,
     now: Now,
 ) -> Result<(), String> {
-    let (mut replica, mut ctx) = (replica.clone(), context(broker, now));
+    let mut replica = replica.clone();
+    let mut ctx = context(broker, now);
     let Some(isr) = replica.isr_view().filter(|isr| isr.partition_epoch == sent.partition_epoch)
     else {
         return Ok(());
     };
-    let (rng, timeout) = (&mut Rng::from_number(now.mono.as_nanos()), ctx.config.request_timeout);
+    let rng = &mut Rng::from_number(now.mono.as_nanos());
+    let timeout = ctx.config.request_timeout;
     let mut lost: Option<Instant> = None;
     // The clone resends the proposal after all attempts of the real leader have expired.
     replica.isr_answer(&ctx, sent, Err(ErrorCode::NotController), &mut Effects::new());
     ctx.now.mono += timeout + EPSILON;
     for _ in 0..4 {
         let (reply, is_top_level) = draw(sent, &replica, rng);
-        let (error, now) = (reply.error, ctx.now.mono);
+        let error = reply.error;
+        let now = ctx.now.mono;
         if replica.isr_proposal(&ctx).is_some() {
             lost = lost.filter(|at| now.since(*at) <= timeout);
         }
@@ -59,8 +62,8 @@ pub fn respond(
             } else {
                 ProposalState::SentAgain
             };
-        let (response, out) =
-            (if is_top_level { Err(error) } else { Ok(&reply) }, &mut Effects::new());
+        let response = if is_top_level { Err(error) } else { Ok(&reply) };
+        let out = &mut Effects::new();
         replica.isr_answer(&ctx, sent, response, out);
         let members = match expected {
             ProposalState::Over if error.is_ok() => &reply.isr[..],

@@ -40,7 +40,8 @@ fn may_prefer(node: NodeId, replica: &Replica, fetch: &FetchRequest, broker: &Br
 }
 
 pub fn has_records(replica: &Replica, fetch: &FetchRequest, part: &FetchPartition) -> bool {
-    let (log, end) = (replica.log(), fetchable_end(replica, fetch));
+    let log = replica.log();
+    let end = fetchable_end(replica, fetch);
     part.fetch_offset >= log.start_offset()
         && log.read(part.fetch_offset, end, u32::MAX, true).is_some()
 }
@@ -82,11 +83,13 @@ pub fn judge(
     broker: &Broker,
     cx: &mut CheckContext<'_>,
 ) {
-    let (mut bytes, mut has_news) = (0, reply.partitions.is_empty());
+    let mut bytes = 0;
+    let mut has_news = reply.partitions.is_empty();
     for (part, reply) in request.partitions.iter().zip(&reply.partitions) {
         has_news |= !reply.error.is_ok() || reply.diverging.is_some();
         let Some(replica) = find_replica(broker, &part.topic, part.partition) else { continue };
-        let (id, from) = (replica.id(), part.fetch_offset);
+        let id = replica.id();
+        let from = part.fetch_offset;
         let is_valid = is_position_checked(replica, request, part, reply);
         rule!(
             cx,
@@ -151,7 +154,8 @@ pub fn judge(
 /// follower outside the ISR whose whole last epoch was deleted, because divergence cannot be
 /// detected then.
 pub fn is_left_behind(replica: &Replica, fetch: &FetchRequest, part: &FetchPartition) -> bool {
-    let (start, last) = (replica.log().start_offset(), part.last_fetched_epoch);
+    let start = replica.log().start_offset();
+    let last = part.last_fetched_epoch;
     let is_outside =
         |(node, _)| replica.isr_view().is_some_and(|isr| !isr.committed.contains(&node));
     let is_in_doubt = || {
@@ -184,7 +188,8 @@ fn is_position_checked(
         Some(_) if reply.error == ErrorCode::NotLeaderOrFollower => return true,
         Some(_) | None => {}
     }
-    let (from, last) = (part.fetch_offset, part.last_fetched_epoch);
+    let from = part.fetch_offset;
+    let last = part.last_fetched_epoch;
     let end = (last != LeaderEpoch::NONE).then(|| end_of_epoch(replica, last));
     let parts = end.filter(|end| end.epoch < last || end.offset < from);
     let is_beyond =

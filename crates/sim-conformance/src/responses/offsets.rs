@@ -102,7 +102,8 @@ fn is_listed(
     if let Some(error) = fence(replica, part.current_leader_epoch) {
         return reply.error == error;
     }
-    let (log, end) = (replica.log(), readable_end(replica, isolation));
+    let log = replica.log();
+    let end = readable_end(replica, isolation);
     // KIP-207: a new leader's high watermark may be behind offsets that clients have seen.
     let lags = replica.epoch_start() > Some(replica.high_watermark());
     let mut batches = log.batches().filter(|batch| batch.last >= log.start_offset());

@@ -195,7 +195,8 @@ fn window_paths(updates: &[&Update]) -> Vec<String> {
 impl Shape {
     /// Gives the fields that differ between two sets of outputs at least some stability.
     fn widen(&mut self, base: (usize, &[&Fields]), other: (usize, &[&Fields]), then: Stability) {
-        let (expected, found) = (values(base.1, 0, 0), values(other.1, other.0, base.0));
+        let expected = values(base.1, 0, 0);
+        let found = values(other.1, other.0, base.0);
         for (path, field) in base.1.iter().chain(other.1).copied().flatten() {
             let stability = self.fields.entry(without_indexes(path)).or_default();
             if *field == Field::Clock {
@@ -311,7 +312,8 @@ impl Content {
         }
         for topic in judged.iter().filter_map(Destination::topic) {
             for (input, (one, other)) in runs[0].inputs.iter().zip(&runs[1].inputs).enumerate() {
-                let (one, other) = (outputs(one, topic), outputs(other, topic));
+                let one = outputs(one, topic);
+                let other = outputs(other, topic);
                 if one.is_empty() || one.len() != other.len() {
                     continue;
                 }
@@ -323,8 +325,12 @@ impl Content {
             }
             if runs[1].is_fixed && runs[1].updates_in(topic).next().is_some() {
                 match Shape::of_updates(runs, topic) {
-                    Ok(shape) => drop(content.without_tokens.insert(topic.clone(), shape)),
-                    Err(reason) => drop(content.incomparable.insert(topic.clone(), reason)),
+                    Ok(shape) => {
+                        content.without_tokens.insert(topic.clone(), shape);
+                    }
+                    Err(reason) => {
+                        content.incomparable.insert(topic.clone(), reason);
+                    }
                 }
             }
         }
@@ -474,7 +480,8 @@ impl Content {
         limit: Stability,
     ) -> Option<Change> {
         trace.outputs().find_map(|record| {
-            let (topic, found) = (&record.partition.topic, record.fields.as_deref()?);
+            let topic = &record.partition.topic;
+            let found = record.fields.as_deref()?;
             let shape = self.with_tokens.get(topic)?;
             let compared = outputs(normal, topic).into_iter().map(|expected| {
                 let normalized = |field: &Field| text_as(field, input, base);
@@ -499,7 +506,8 @@ impl Content {
 
     /// Compares the last value of each key, after the same inputs.
     pub fn of_aggregates(&self, base: &History, history: &History) -> Vec<Change> {
-        let (mut changes, none) = (Vec::new(), Fields::new());
+        let mut changes = Vec::new();
+        let none = Fields::new();
         for (topic, shape) in &self.without_tokens {
             let both = [base, history].map(|run| shape.last_values(run, topic));
             for key in both.iter().flat_map(BTreeMap::keys).collect::<BTreeSet<&String>>() {

@@ -84,7 +84,8 @@ impl TableShape {
     }
 
     fn new(runs: [&History; 2], name: &str, is_sink: bool) -> Option<TableShape> {
-        let (table, mut shape) = (runs[1].table(name)?, TableShape::default());
+        let table = runs[1].table(name)?;
+        let mut shape = TableShape::default();
         shape.is_sink = is_sink;
         shape.has_totals = table.rows.iter().any(|row| shape.input_of(row).is_none());
         let other = shape.columns(runs[0].table(name));

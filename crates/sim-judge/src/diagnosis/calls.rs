@@ -133,7 +133,8 @@ fn request(call: &Call, earlier: &[&Call]) -> Fact {
         Some(_) if call.failure.is_some() => "; the server had handled it",
         Some(_) | None => "",
     };
-    let (operation, to) = (&call.operation, &call.operation.dependency);
+    let operation = &call.operation;
+    let to = &call.operation.dependency;
     let subject = if call.has_tokens() { " for it" } else { "" };
     fact(call, &format!("sent {operation}{subject} to {to}{key}{failure}{effect}"))
 }

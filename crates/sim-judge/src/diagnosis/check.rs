@@ -16,7 +16,8 @@ impl Evidence<'_> {
     /// Returns an input that shows what the faults did: one that was delivered again, or else the
     /// last one that was committed before the first fault.
     pub(super) fn input_for_check(&self) -> Option<usize> {
-        let (history, fault) = (self.history, self.faults(None).next()?.0);
+        let history = self.history;
+        let fault = self.faults(None).next()?.0;
         history.inputs.iter().position(|trace| redelivery(trace).is_some()).or_else(|| {
             let commits = CommitIndex::new(&history.commits);
             history.inputs.iter().rposition(|trace| {

@@ -572,7 +572,8 @@ impl<'a> Evidence<'a> {
             let general = Explanation::at_call(Cause::LostUpdate, write);
             return Some(general.narrowed_to(self.explain_expired_lock(write)));
         }
-        let (history, normal) = (self.history, &self.baseline.history);
+        let history = self.history;
+        let normal = &self.baseline.history;
         let work = normal.calls.iter().filter(|call| !self.locks.is_used_by(call));
         let operations: BTreeSet<&Operation> = work.map(|call| &call.operation).collect();
         let mut operations = operations.into_iter().filter(|operation| {

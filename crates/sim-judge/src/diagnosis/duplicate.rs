@@ -74,7 +74,8 @@ impl<'a> Evidence<'a> {
     }
 
     fn explain_second_write(&self, problem: &Problem) -> Option<Explanation> {
-        let (history, input) = (self.history, problem.input);
+        let history = self.history;
+        let input = problem.input;
         // In a pipeline, the first topic with too many records shows where they came from.
         let excess = excess(self.baseline, history, input);
         let is_excess =

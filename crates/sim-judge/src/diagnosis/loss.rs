@@ -494,7 +494,8 @@ impl<'a> Evidence<'a> {
     /// Returns whether the committer lost only inputs that were delivered before, and handled later
     /// ones.
     fn ignores_redeliveries(&self, loss: &Loss<'a>, fetched: Instant) -> bool {
-        let (history, by) = (self.history, &loss.commit.by);
+        let history = self.history;
+        let by = &loss.commit.by;
         let is_redelivered = |input: usize| {
             let fetches = history.inputs[input].fetches.iter();
             fetches.filter(|fetch| fetch.topic == loss.commit.of.topic).count() > 1

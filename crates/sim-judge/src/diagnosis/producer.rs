@@ -23,7 +23,8 @@ impl Evidence<'_> {
         input: usize,
         step: Option<Step<'_>>,
     ) -> Option<Explanation> {
-        let (history, trace) = (self.history, &self.history.inputs[input]);
+        let history = self.history;
+        let trace = &self.history.inputs[input];
         let is_receiver = |name: &Instance| {
             step.is_none_or(|step| step.process == name.process() && !step.is_relay())
         };

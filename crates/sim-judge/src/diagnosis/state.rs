@@ -23,8 +23,8 @@ impl<'a> Evidence<'a> {
         }
         // Only a number that moves in one direction shows whether it is ahead or behind.
         let series = self.baseline.content.series(&self.baseline.history, change);
-        let (expected, found) =
-            (number(change.expected.as_ref()?)?, number(change.found.as_ref()?)?);
+        let expected = number(change.expected.as_ref()?)?;
+        let found = number(change.found.as_ref()?)?;
         let is_ahead = match (series.is_sorted(), series.iter().rev().is_sorted()) {
             (true, false) => found > expected,
             (false, true) => found < expected,

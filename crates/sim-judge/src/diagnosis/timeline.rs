@@ -76,10 +76,10 @@ impl Fact {
         text: String,
         is_problem: bool,
     ) -> Fact {
-        let (kind, location) = (FactKind::Write, Some(destination.location()));
+        let location = Some(destination.location());
         Fact {
             at,
-            kind,
+            kind: FactKind::Write,
             instance: None,
             location,
             text,
@@ -261,7 +261,8 @@ pub fn change(change: &Change, timeline: &[Fact]) -> Fact {
 }
 
 fn submission(trace: &Trace, input: usize) -> Option<Fact> {
-    let (origin, token) = (&trace.partition.topic, token(input));
+    let origin = &trace.partition.topic;
+    let token = token(input);
     let Some(Submission::Accepted { at, by }) = &trace.submission else {
         let text = format!("{origin} was sent for input {token}, and later {}", trace.failure()?);
         return Some(Fact::about(trace.written, &Destination::Topic(origin.clone()), text, false));
@@ -519,7 +520,8 @@ fn checks(history: &History) -> Vec<Fact> {
 /// Says what the destination has of the input in the end.
 fn result(history: &History, problem: &Problem, at: Instant) -> Fact {
     let Problem { input, destination, .. } = problem;
-    let (trace, token) = (&history.inputs[*input], token(*input));
+    let trace = &history.inputs[*input];
+    let token = token(*input);
     let text = match (problem.kind, trace.arrivals(destination).len()) {
         _ if history.is_aborted(*input) => {
             format!("{destination} has an output for input {token}, whose transaction was aborted")

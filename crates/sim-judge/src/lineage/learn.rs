@@ -69,9 +69,10 @@ fn is_from_api(origin: &IdField) -> bool {
 /// Returns whether a route is below that of an origin, as `/payments/*/capture` is below
 /// `/payments`.
 fn is_subresource(destination: &Destination, origin: &IdField) -> bool {
-    let (Destination::Route(route), Destination::Route(parent)) =
-        (destination, &origin.destination)
-    else {
+    let Destination::Route(route) = destination else {
+        return false;
+    };
+    let Destination::Route(parent) = &origin.destination else {
         return false;
     };
     let rest = route.object.strip_prefix(&*parent.object);

@@ -33,7 +33,8 @@ fn role_of(history: &History, name: &Name) -> Role {
     let has_deletes = calls.any(|call| {
         call.operation.access == Access::Delete && call.has_effect() && table.is_written_by(call)
     });
-    let (mut kept, mut vanished) = (0, 0);
+    let mut kept = 0;
+    let mut vanished = 0;
     // Only the first pass has had the time to be replaced.
     let first_pass = history.passes.first().copied().unwrap_or(history.inputs.len());
     for (input, trace) in history.inputs.iter().enumerate().take(first_pass) {

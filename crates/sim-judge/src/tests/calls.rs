@@ -52,7 +52,8 @@ pub fn ignored(call: &mut Call) {
 
 fn failed(call: &mut Call) {
     let error = CallError::Disconnected;
-    (call.committed, call.failure) = (None, Some(Failure { at: call.at, error }));
+    call.committed = None;
+    call.failure = Some(Failure { at: call.at, error });
 }
 
 fn polled(call: &mut Call) {
@@ -60,7 +61,8 @@ fn polled(call: &mut Call) {
 }
 
 fn without_token(call: &mut Call) {
-    (call.inputs, call.overwrites) = (Vec::new(), true);
+    call.inputs = Vec::new();
+    call.overwrites = true;
 }
 
 fn with_new_key(call: &mut Call) {
@@ -127,7 +129,8 @@ pub const LOSSES: &[Row] = &[
     }),
     row(IdempotencyKeyReused, charger, |it| {
         it.fetch(0..4).call("POST /charges", 0..3, with_new_key).kill();
-        it.call("POST /charges", 3..4, |it| (it.idempotency_key, it.rows) = (Some(0), Some(0)));
+        it.call("POST /charges", 3..4, |it| { it.idempotency_key = Some(0);
+                                            it.rows = Some(0); });
         it.commit(4)
     }),
 ];
@@ -166,7 +169,8 @@ pub const CHECKS: &[Row] = &[
     row(Unknown, adder, |it| overtaken(it).call("UPDATE accounts", 0..1, |it| it.inputs.clear())),
     row(Unknown, adder, |it| overtaken(it).call("UPDATE accounts", 0..1, ignored)),
     row(Unknown, adder, |it| {
-        overtaken(it).call("UPDATE accounts", 0..1, |it| (it.keys, it.overwrites) = (vec![1], true))
+        overtaken(it).call("UPDATE accounts", 0..1, |it| { it.keys = vec![1];
+                                                         it.overwrites = true; })
     }),
 ];
 
@@ -219,7 +223,8 @@ fn a_key_that_all_inputs_share_is_not_a_filter() {
 fn with_accounts(rows: &[&str]) -> History {
     let mut run = normal_run(|it, inputs| _ = it.fetch(inputs.clone()).commit(inputs.end));
     let rows = rows.iter().map(|it| history::Row { fields: fields(it), ..history::Row::default() });
-    let (key, generated) = (["value.id".into()].into(), ["value.id".into()].into());
+    let key = ["value.id".into()].into();
+    let generated = ["value.id".into()].into();
     run.tables.insert("accounts".into(), Arc::new(Table { key, generated, rows: rows.collect() }));
     History { is_fixed: true, ..run }
 }

@@ -23,7 +23,8 @@ fn correct() -> Builder {
 #[test]
 fn a_fault_whose_inputs_are_not_judged_is_not_covered() {
     let mut coverage = Coverage::new(Plan::new(&copier(), &plan_scope()));
-    let (job, mut builder) = (coverage.take(None).unwrap(), Builder::new());
+    let job = coverage.take(None).unwrap();
+    let mut builder = Builder::new();
     add(&mut coverage, job, builder.inputs(4).handle(0..2));
     assert!(matches!(coverage.entries[0].status, Status::Stalled(_)));
     assert_eq!(coverage.not_judged.values().sum::<u64>(), 2);
@@ -41,7 +42,8 @@ fn a_running_trial_gets_no_case_that_needs_a_new_one() {
 #[test]
 fn a_dead_letter_topic_gets_faults_once_it_is_written() {
     let mut coverage = Coverage::new(Plan::new(&copier(), &plan_scope()));
-    let (job, planned) = (coverage.take(None).unwrap(), coverage.entries.len());
+    let job = coverage.take(None).unwrap();
+    let planned = coverage.entries.len();
     add(&mut coverage, job, correct().send_to("dead", 0..1, Written));
     let added = &coverage.entries[planned].case;
     let fault = added.faults.last().unwrap();

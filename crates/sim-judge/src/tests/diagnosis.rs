@@ -280,7 +280,8 @@ const OTHER_LOSSES: &[Row] = &[
         app.wait(10).inputs(1).fetch(4..5).send(4..5, Written).restart()
     }),
     row(StartAtEnd, producer, |it| {
-        let (partition, at) = (it.history.inputs[0].partition.clone(), it.history.active);
+        let partition = it.history.inputs[0].partition.clone();
+        let at = it.history.active;
         it.client().starts.insert(partition, Start { at, offset: 2, is_at_end: true });
         it.fetch(2..4).send(2..4, Written).restart()
     }),
@@ -374,7 +375,8 @@ const FAILED_CALLS: &[Row] = &[
 ];
 
 pub fn diagnosis(row: &Row, violation: Violation) -> Diagnosis {
-    let (baseline, mut builder) = ((row.baseline)(), Builder::new());
+    let baseline = (row.baseline)();
+    let mut builder = Builder::new();
     (row.act)(builder.inputs(4));
     if violation == Violation::Check {
         builder.commit(4).check(false);

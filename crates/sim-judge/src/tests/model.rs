@@ -60,8 +60,15 @@ impl Model {
         let mut builder = Builder::new();
         builder.is_transactional =
             matches!(design, Design::Transactional | Design::CommitsOutsideTransaction);
-        let (outputs, dead_letters) = (Vec::new(), Vec::new());
-        Model { design, filtered, builder, instances: 1, committed: 0, outputs, dead_letters }
+        Model {
+            design,
+            filtered,
+            builder,
+            instances: 1,
+            committed: 0,
+            outputs: Vec::new(),
+            dead_letters: Vec::new(),
+        }
     }
 
     fn kill(&mut self) {
@@ -82,7 +89,8 @@ impl Model {
     /// application stops.
     fn send(&mut self, inputs: Range<usize>, mut errors: u32) -> Option<Vec<usize>> {
         let attempts = if self.design == Design::SkipsAfterRetries { 3 } else { 1 };
-        let (mut written, filtered) = (Vec::new(), self.filtered);
+        let mut written = Vec::new();
+        let filtered = self.filtered;
         for input in inputs.filter(|input| Some(input % COUNT) != filtered) {
             let failures = errors.min(attempts);
             errors -= failures;

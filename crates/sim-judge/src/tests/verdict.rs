@@ -146,7 +146,8 @@ fn only_the_first_copy_of_an_output_has_an_order() {
 fn the_order_of_outputs_without_keys_is_not_judged() {
     let claims = [Claim { kind: Kind::Reordered, max: 0 }];
     let spread = baseline_of(|it, inputs| {
-        (it.has_keys, it.partition) = (false, it.partition + 1);
+        it.has_keys = false;
+        it.partition = it.partition + 1;
         it.handle(inputs);
     });
     assert!(unjudged_order(&spread, &claims).is_some_and(|reason| reason.contains("have no key")));
@@ -172,7 +173,8 @@ fn the_copy_of_a_retry_is_not_that_of_the_first_attempt() {
     let mut builder = Builder::new();
     builder.inputs(1).fetch(0..1).send(0..1, Dropped).send(0..1, Written);
     let history = &mut builder.history;
-    (history.batches[0].id, history.batches[1].offset) = (history.batches[1].id, Some(0));
+    history.batches[0].id = history.batches[1].id;
+    history.batches[1].offset = Some(0);
     let states: Vec<Logged> = history.batches.iter().map(|it| history.logged(it)).collect();
     assert_eq!(states, [Logged::Absent, Logged::Readable]);
 }

@@ -141,8 +141,14 @@ pub struct Judgment {
 
 impl Judgment {
     fn add_change(&mut self, change: Change) {
-        let (kind, destination, at) = (Kind::Changed, change.destination.clone(), change.at);
-        self.problems.extend(change.input.map(|input| Problem { kind, input, destination, at }));
+        let destination = change.destination.clone();
+        let at = change.at;
+        self.problems.extend(change.input.map(|input| Problem {
+            kind: Kind::Changed,
+            input,
+            destination,
+            at,
+        }));
         self.changes.push(change);
     }
 
@@ -500,8 +506,8 @@ impl<'a> Judge<'a> {
         }
         let delivery = self.classify_missing(input);
         if delivery == Delivery::Lost {
-            let (kind, at) = (Kind::Lost, trace.written);
-            let lost = |destination| Problem { kind, input, destination, at };
+            let at = trace.written;
+            let lost = |destination| Problem { kind: Kind::Lost, input, destination, at };
             problems.extend(missing.into_iter().map(lost));
         }
         delivery

@@ -240,7 +240,8 @@ impl ApiRow {
             let mut known: Vec<&str> = errors.iter().map(|(error, _)| error.name()).collect();
             known.sort_unstable();
             known.dedup();
-            let (api, known) = (self.api.name(), known.join(", "));
+            let api = self.api.name();
+            let known = known.join(", ");
             let when = if is_after { " after it took effect" } else { "" };
             ParseError::ImpossibleErrorCode { api, word: word.to_string(), when, known }
         })

@@ -85,7 +85,9 @@ impl Words<'_> {
         if chars.as_str().is_empty() {
             return Ok(None);
         }
-        let (mut word, mut quote, mut depth) = (String::new(), None, 0_u32);
+        let mut word = String::new();
+        let mut quote = None;
+        let mut depth = 0_u32;
         while let Some(char) = chars.next() {
             match (quote, char) {
                 (None, _) if char.is_whitespace() && depth == 0 => break,

@@ -55,11 +55,13 @@ impl Rebalance {
         let mut error = ErrorCode::StaleMemberEpoch;
         let mut leave_request = leave(group, TEMPORARY_MEMBER, None);
         if let Request::JoinGroup(classic) = &mut join {
-            (classic.member, classic.instance) = ("".into(), Some(TEMPORARY_MEMBER.into()));
+            classic.member = "".into();
+            classic.instance = Some(TEMPORARY_MEMBER.into());
             leave_request = leave(group, "", Some(TEMPORARY_MEMBER));
             error = ErrorCode::RebalanceInProgress;
         } else if let Request::ConsumerGroupHeartbeat(heartbeat) = &mut join {
-            (heartbeat.member, heartbeat.instance) = (TEMPORARY_MEMBER.into(), None);
+            heartbeat.member = TEMPORARY_MEMBER.into();
+            heartbeat.instance = None;
         }
         if commit == Api::TxnOffsetCommit {
             error = ErrorCode::IllegalGeneration;

@@ -29,7 +29,8 @@ impl Cluster {
         let port = placement.port.checked_add(REGISTRY_OFFSET).filter(|_| placement.port != 0);
         let registry = RegistryServer::start(Registry::default(), port.unwrap_or(0))
             .map_err(ServerError::Registry)?;
-        let (runtime, (ready, started)) = (Handle::current(), oneshot::channel());
+        let runtime = Handle::current();
+        let (ready, started) = oneshot::channel();
         let spawned = std::thread::Builder::new().name("cluster".into()).spawn(move || {
             let _context = runtime.enter();
             match Driver::public(&setup, placement) {

@@ -121,7 +121,8 @@ impl Control {
 
     /// Stops all clusters, and returns their reports.
     pub async fn delete_all(&self) -> Vec<(u64, SessionReport)> {
-        let (clusters, mut reports) = (std::mem::take(&mut self.clusters().1), Vec::new());
+        let clusters = std::mem::take(&mut self.clusters().1);
+        let mut reports = Vec::new();
         for (id, cluster) in clusters {
             reports.extend(cluster.stop().await.map(|report| (id, report)));
         }
@@ -184,8 +185,8 @@ impl Control {
             ("GET", []) => {
                 let mut state = cluster.call(Message::State).await.ok_or_else(stopped)?;
                 state["registry"] = cluster.registry.url().into();
-                (state["id"], state["bootstrap"]) =
-                    (id.to_string().into(), cluster.bootstrap.into());
+                state["id"] = id.to_string().into();
+                state["bootstrap"] = cluster.bootstrap.into();
                 state
             }
             ("DELETE", []) => {
@@ -215,7 +216,8 @@ impl Create {
     fn setup(&self) -> Result<Setup, Failure> {
         let mut setup = Setup { seed: self.seed, ..Setup::default() };
         if let Some(text) = &self.scenario {
-            (setup.file, setup.text) = ("scenario".into(), text.clone());
+            setup.file = "scenario".into();
+            setup.text = text.clone();
         }
         for (name, partitions) in &self.topics {
             setup.add_topic(name, *partitions).map_err(invalid)?;

@@ -108,7 +108,8 @@ impl<M: From<SocketEvent> + Send + 'static> Port<M> {
                 tokio::time::sleep(RETRY_DELAY).await;
                 continue;
             };
-            let (conn, port @ (_, broker)) = (self.count.fetch_add(1, Ordering::Relaxed), self.id);
+            let conn = self.count.fetch_add(1, Ordering::Relaxed);
+            let port @ (_, broker) = self.id;
             let mailbox = self.mailbox.clone();
             let security = self.security.clone();
             tokio::spawn(async move {

@@ -27,7 +27,8 @@ fn replace_clients(
     line: &str,
     mut process_of: impl FnMut(&str) -> Result<String, CommandError>,
 ) -> Result<String, CommandError> {
-    let (mut replaced, mut rest) = (String::new(), line);
+    let mut replaced = String::new();
+    let mut rest = line;
     while let Some((before, after)) = rest.split_once('(') {
         let function = tokens(before).ok().and_then(|mut all| all.pop());
         if function == Some(Token::Word("client".into()))

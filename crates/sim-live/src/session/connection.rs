@@ -175,7 +175,8 @@ impl Session {
             let mut sent = connection.exchanges.iter_mut().take(connection.sent);
             // The network may duplicate a response.
             let found = sent.find(|it| it.correlation == correlation && it.reply.is_none());
-            let (Some(exchange), Some((client, _))) = (found, &connection.client) else { return };
+            let Some(exchange) = found else { return };
+            let Some((client, _)) = &connection.client else { return };
             if let Some(request) = &exchange.request {
                 self.traffic.on_response(&self.run, request, &response);
             }
@@ -274,14 +275,17 @@ impl Session {
         let compacted = self.emulates_compaction.then(|| fetch::compacted(&response)).flatten();
         response = compacted.map_or(response, Arc::new);
         self.observe(observed, Stage::Delivered(Arc::clone(&response)));
-        let (request, floors) = (exchange.request?, &exchange.context.floors);
+        let request = exchange.request?;
+        let floors = &exchange.context.floors;
         let (acked, fetched) =
             self.traffic.on_delivery(&self.run, client, &request, floors, &response);
         if acked + fetched > 0 {
             let client = self.clients.named(client);
-            (client.acked, client.fetched) = (client.acked + acked, client.fetched + fetched);
+            client.acked = client.acked + acked;
+            client.fetched = client.fetched + fetched;
             let totals = self.run.workload.external.entry(client.process).or_default();
-            (totals.acked, totals.consumed) = (totals.acked + acked, totals.consumed + fetched);
+            totals.acked = totals.acked + acked;
+            totals.consumed = totals.consumed + fetched;
         }
         self.advertise(client, &mut response);
         if self.is_observed && !self.emulates_compaction {

@@ -80,8 +80,17 @@ impl<T> Exchange<T> {
             Body::Request(request) => (Some(request), None),
             Body::Response(bytes) => (None, Some(Reply::Encoded(bytes))),
         };
-        let (gate, subject) = (Gate::Unchecked, Subject::default());
-        Exchange { correlation, head, sent, request, gate, subject, partial: None, reply, context }
+        Exchange {
+            correlation,
+            head,
+            sent,
+            request,
+            gate: Gate::Unchecked,
+            subject: Subject::default(),
+            partial: None,
+            reply,
+            context,
+        }
     }
 
     pub fn response(&self) -> Option<&Response> {
@@ -89,7 +98,8 @@ impl<T> Exchange<T> {
     }
 
     pub fn observed(&self, conn: u32, client: &Arc<str>, at: Instant) -> Option<Observed> {
-        let (client, request) = (Arc::clone(client), self.request.clone()?);
+        let client = Arc::clone(client);
+        let request = self.request.clone()?;
         Some(Observed { at, sent: self.sent, id: (conn, self.correlation), client, request })
     }
 
@@ -146,7 +156,8 @@ impl<T> Exchange<T> {
         self.gate = Gate::Unchecked;
         let request = self.partial.as_ref().map(|it| &it.rest).or(self.request.as_ref())?;
         if !expects_response(request) {
-            (self.gate, self.reply) = (Gate::Open, Some(Reply::Encoded(Bytes::new())));
+            self.gate = Gate::Open;
+            self.reply = Some(Reply::Encoded(Bytes::new()));
         }
         Some(Arc::clone(request))
     }

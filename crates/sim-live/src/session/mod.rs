@@ -366,8 +366,8 @@ impl Session {
         self.traffic.reconcile(&self.run, &in_flight);
         let violations = checkers(&self.run).violations();
         for violation in violations.iter().skip(self.reported_violations) {
-            let (check, detail) =
-                (violation.check, self.run.view().name_topics(violation.detail.clone()));
+            let check = violation.check;
+            let detail = self.run.view().name_topics(violation.detail.clone());
             self.outputs
                 .push(Output::Notice(format!("check {} is violated: {detail}", check.code())));
         }

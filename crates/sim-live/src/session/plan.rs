@@ -68,7 +68,8 @@ impl Session {
                 return Ok(Plan { steps: vec![act!("crash {broker}")], undo, subject: None });
             }
             FaultKind::SlowBroker => {
-                let (broker, by) = (self.broker(fault, trigger)?, print_duration(fault.by));
+                let broker = self.broker(fault, trigger)?;
+                let by = print_duration(fault.by);
                 let undo = (fault.duration, vec![act!("heal {broker} -> clients")]);
                 let steps = vec![act!("lag {broker} -> clients by {by}")];
                 return Ok(Plan { steps, undo, subject: Some(format!("slow-broker on {broker}")) });
@@ -196,7 +197,8 @@ impl Session {
             }
             (None, Some(trigger)) if fault.topic.is_none() => trigger.broker,
             (None, _) => {
-                let (view, part) = (self.run.view(), &self.partitions(fault, trigger)?[0]);
+                let view = self.run.view();
+                let part = &self.partitions(fault, trigger)?[0];
                 let leader = view.partition(part).and_then(|state| view.process(state.leader));
                 leader.ok_or_else(|| CommandError::NoLeader { partition: part.to_string() })?
             }
@@ -228,7 +230,8 @@ impl Session {
         let mut steps = Vec::new();
         for part in parts {
             let (state, followers) = self.replicated(part)?;
-            let (old, new) = (state.leader, followers[0]);
+            let old = state.leader;
+            let new = followers[0];
             let others = state.replicas.iter().copied().filter(|node| *node != new && *node != old);
             let replicas = list([new].into_iter().chain(others).chain([old]));
             steps.extend([
@@ -246,12 +249,14 @@ impl Session {
     /// coordinators keep working.
     fn shrink_isr(&self, parts: &[Part], duration: Duration) -> Result<Plan, CommandError> {
         const SETTING: &str = "min.insync.replicas";
-        let (part, topic) = (&parts[0], &parts[0].topic);
+        let part = &parts[0];
+        let topic = &parts[0].topic;
         let (state, followers) = self.replicated(part)?;
         let configs = self.run.view().image.configs.get(&ConfigResource::Topic(topic.clone()));
         let before =
             configs.and_then(|configs| configs.get(SETTING)).map_or("default", |value| value);
-        let (follower, all) = (followers[followers.len() - 1], state.isr.len());
+        let follower = followers[followers.len() - 1];
+        let all = state.isr.len();
         let steps = vec![
             act!("set topic {topic} {SETTING} {all}"),
             act!("shutdown b{follower}"),
@@ -268,7 +273,8 @@ impl Session {
     /// Lets the triggering write reach only the leader, and then elects a replica without it.
     fn lose_write(&self, part: &Part) -> Result<Plan, CommandError> {
         let (state, followers) = self.replicated(part)?;
-        let (leader, followers) = (format!("b{}", state.leader), list(followers));
+        let leader = format!("b{}", state.leader);
+        let followers = list(followers);
         let steps = vec![
             act!("shutdown {followers}"),
             wait!("down({followers})"),

@@ -218,8 +218,8 @@ impl Session {
         }
         Ok(match step {
             JobStep::Act(line) => {
-                let (action, before) =
-                    (self.parse_action(&line)?, self.run.workload.admin.latest_call());
+                let action = self.parse_action(&line)?;
+                let before = self.run.workload.admin.latest_call();
                 match self.act_on_rule(&action) {
                     Some(result) => drop(result?),
                     None => self.perform(&action).map_err(|reason| CommandError::Action {

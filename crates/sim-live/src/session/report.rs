@@ -77,7 +77,8 @@ impl Session {
         report.repro = repro.into();
         let missed = self.rules.iter().find_map(Rule::miss_reason);
         if let (Verdict::Held, Some(reason)) = (report.verdict, missed) {
-            (report.verdict, report.why) = (Verdict::Undecided, reason);
+            report.verdict = Verdict::Undecided;
+            report.why = reason;
         }
         let text = self.report_text(&report);
         let mut json = report.json();
@@ -90,14 +91,16 @@ impl Session {
             "commits_past_fetch": findings.commits_past_fetch,
             "open_transactions": findings.open_transactions,
         });
-        (json["clients"], json["rules"]) = (self.clients_json(), self.rules_json());
+        json["clients"] = self.clients_json();
+        json["rules"] = self.rules_json();
         json["text"] = text.clone().into();
         SessionReport { report, text, json }
     }
 
     fn report_text(&self, report: &Report) -> String {
         let Report { scenario, claim, events, .. } = report;
-        let (verdict, time) = (report.verdict.name(), print::seconds(report.simulated_ms));
+        let verdict = report.verdict.name();
+        let time = print::seconds(report.simulated_ms);
         let mut text =
             format!("{scenario}: {claim}\n{verdict} after {}, {time}\n", counted(*events, "event"));
         for finding in report.main_findings() {
@@ -113,8 +116,10 @@ impl Session {
         text += &print::delivery_report(report);
         let active = self.clients.known.values().filter(|client| client.acked + client.fetched > 0);
         for client in active.take(MAX_LISTED) {
-            let (name, id) = (self.run.world.name(client.process), &client.id);
-            let (acked, fetched) = (thousands(client.acked), thousands(client.fetched));
+            let name = self.run.world.name(client.process);
+            let id = &client.id;
+            let acked = thousands(client.acked);
+            let fetched = thousands(client.fetched);
             text += &row(
                 "client",
                 &format!("{id:?} ({name}): {acked} acknowledged, {fetched} fetched"),

@@ -92,7 +92,8 @@ impl Session {
     fn note_fired(&mut self, number: usize, trigger: &Trigger, is_response: bool) {
         let rule = &mut self.rules[number];
         let (side, way) = if is_response { ("response", "to") } else { ("request", "from") };
-        let (api, subject) = (trigger.request.api().name(), trigger.subject.describe());
+        let api = trigger.request.api().name();
+        let subject = trigger.subject.describe();
         let subject = if subject.is_empty() { subject } else { format!(" for {subject}") };
         let event =
             format!("{api} {side} {} {way} client {:?}{subject}", rule.seen, trigger.client);
@@ -151,7 +152,8 @@ impl Session {
     /// Sets the gate of up to `max` messages that the rules with this name hold. Returns their
     /// number.
     pub(super) fn release(&mut self, name: &str, max: u64, gate: Gate) -> u64 {
-        let (mut count, now) = (0, self.run.world.now());
+        let mut count = 0;
+        let now = self.run.world.now();
         for (conn, connection) in &mut self.connections {
             for exchange in &mut connection.exchanges {
                 if count < max

@@ -12,7 +12,8 @@ impl Session {
     /// Returns the servers, topics, groups, transactions, clients and rules.
     #[must_use]
     pub fn state(&self) -> Value {
-        let (view, cluster) = (self.run.view(), &self.run.cluster);
+        let view = self.run.view();
+        let cluster = &self.run.cluster;
         let brokers = cluster.all(Role::Broker).filter(|it| view.world.incarnation(*it) > 0);
         let brokers = brokers.map(|broker| {
             let address = cluster.node(broker).and_then(|node| self.addresses.get(&node));
@@ -70,7 +71,8 @@ impl Session {
 
     fn partition_json(&self, part: &Part) -> Option<Value> {
         let view = self.run.view();
-        let (state, id) = (view.partition(part)?, view.id(part)?);
+        let state = view.partition(part)?;
+        let id = view.id(part)?;
         let names = |nodes: &[NodeId]| nodes.iter().map(|it| format!("b{it}")).collect::<Vec<_>>();
         let leader = view.process(state.leader);
         let replica = leader.and_then(|leader| view.replica(leader, id));

@@ -54,7 +54,8 @@ impl Client {
     }
 
     fn connect(&mut self) {
-        (self.conn, self.pending) = (self.conn + 1, Vec::new());
+        self.conn = self.conn + 1;
+        self.pending = Vec::new();
         self.session.input(self.now, Input::Open { conn: self.conn, broker: 1, client: None });
     }
 

@@ -74,7 +74,8 @@ enum Skip {
 
 /// Returns the offsets in a range that have a record for consumers, or had one before deletion.
 fn readable(run: &Run, id: PartitionId, range: Range<i64>) -> Ranges {
-    let (mut found, deleted) = (Ranges::default(), checkers(run).deleted(id).0);
+    let mut found = Ranges::default();
+    let deleted = checkers(run).deleted(id).0;
     // Deleted offsets may have been transaction markers or aborted records.
     if run.watch.coordinators.committed + run.watch.coordinators.aborted == 0 {
         found.insert(range.start..range.end.min(deleted));
@@ -187,7 +188,8 @@ impl Consumed {
                 continue;
             }
             let Some((id, topic)) = locate(run, &fetch.topic, fetch.partition) else { continue };
-            let (from, mut to) = (fetch.fetch_offset, fetch.fetch_offset);
+            let from = fetch.fetch_offset;
+            let mut to = fetch.fetch_offset;
             for (header, _) in result.records.chunks().iter().flat_map(record::batches).flatten() {
                 to = to.max(header.last_offset().next());
                 let count = i64::from(header.record_count).min(to - from);
@@ -264,7 +266,8 @@ impl Consumed {
 
     pub fn statements(&self) -> Vec<Statement> {
         let statements = self.progress().filter_map(|(topic, index, group, progress)| {
-            let (first, (at, cause)) = (progress.skipped.iter().next()?.start, progress.cause?);
+            let first = progress.skipped.iter().next()?.start;
+            let (at, cause) = progress.cause?;
             let count = progress.skipped.count();
             let records = counted(count, "record");
             let summary = format!(
@@ -284,7 +287,8 @@ impl Consumed {
                 }
                 Skip::Deleted => Reason::from(Cause::Deleted),
             };
-            let (topic, group) = (Some(topic.to_string()), Some(group.to_string()));
+            let topic = Some(topic.to_string());
+            let group = Some(group.to_string());
             let statement = reason.statement(ClaimKind::Skipped, count, summary);
             Some(Statement { topic, group, at: Some(at), ..statement })
         });
@@ -293,7 +297,8 @@ impl Consumed {
 
     /// Describes the commits past what was fetched, and returns their number.
     pub fn notes(&self) -> (Vec<Note>, u64) {
-        let (mut notes, mut total) = (Vec::new(), 0);
+        let mut notes = Vec::new();
+        let mut total = 0;
         for (topic, index, group, progress) in self.progress() {
             let Some(CommitsPastFetch { count, offset, reached }) = progress.past_fetch else {
                 continue;

@@ -97,7 +97,8 @@ fn sent<'a>(
     header: &BatchHeader,
     hashes: &'a [u64],
 ) -> Sent<'a> {
-    let (floor, at) = (floors.offsets.get(&id).copied().unwrap_or_default(), floors.sent_at);
+    let floor = floors.offsets.get(&id).copied().unwrap_or_default();
+    let at = floors.sent_at;
     let fingerprint = (combined(hashes), header.base_timestamp);
     Sent { client, at, floor, is_idempotent: header.has_producer(), fingerprint, hashes }
 }
@@ -164,7 +165,8 @@ impl Produced {
                 let sent = sent(client, id, floors, &header, &hashes);
                 partition.retries.acknowledged(&sent, result.base_offset);
                 let count = u64::try_from(header.record_count).unwrap_or(0);
-                let (client, at) = (Arc::clone(client), run.world.now());
+                let client = Arc::clone(client);
+                let at = run.world.now();
                 // A batch that cannot be decompressed has no hashes to look for.
                 if hashes.len().try_into() == Ok(count) {
                     let sequence =
@@ -261,7 +263,8 @@ impl Partition {
         } else {
             Reason::from(Cause::CopiesLost)
         };
-        let (topic, at) = (Some(self.topic.to_string()), Some(first.at));
+        let topic = Some(self.topic.to_string());
+        let at = Some(first.at);
         Some(Statement { topic, at, ..reason.statement(ClaimKind::Lost, count, summary) })
     }
 
@@ -287,7 +290,8 @@ impl Partition {
             true => "let the client retry instead of sending the record again, or deduplicate",
         };
         let reason = Reason::new(Cause::Retry, text).advise(fix);
-        let (topic, at) = (Some(self.topic.to_string()), Some(first.at));
+        let topic = Some(self.topic.to_string());
+        let at = Some(first.at);
         Some(Statement { topic, at, ..reason.statement(ClaimKind::Doubled, count, summary) })
     }
 }

@@ -15,7 +15,8 @@ impl Ranges {
         while let Some((&from, &to)) = self.0.range(..=end).next_back().filter(|it| *it.1 >= start)
         {
             self.0.remove(&from);
-            (start, end) = (start.min(from), end.max(to));
+            start = start.min(from);
+            end = end.max(to);
         }
         self.0.insert(start, end);
     }

@@ -80,10 +80,12 @@ impl Retries {
         let mut records = Vec::new();
         for (id, hash) in repeated.into_iter().zip(sent.hashes) {
             self.next += 1;
-            let (id, client) = (id.unwrap_or(self.next), Arc::clone(sent.client));
+            let id = id.unwrap_or(self.next);
+            let client = Arc::clone(sent.client);
             self.open.entry((Arc::clone(&client), *hash)).or_default().push_back(id);
-            let (is_idempotent, copies) = (sent.is_idempotent, Vec::new());
-            let new = Record { client, at: now, error, is_idempotent, copies, last: now };
+            let is_idempotent = sent.is_idempotent;
+            let new =
+                Record { client, at: now, error, is_idempotent, copies: Vec::new(), last: now };
             self.records.entry(id).or_insert(new).last = now;
             records.push(id);
         }

@@ -242,14 +242,16 @@ impl EndOfRun<'_> {
 
     /// Sets a group's session timeout, and lowers the heartbeat interval to a third of it.
     fn session_of(&self, group: &str, time: Duration, cost: &str) -> Option<Change> {
-        let (consumer, broker) = (self.consumer_of(group), &self.scenario.broker);
+        let consumer = self.consumer_of(group);
+        let broker = &self.scenario.broker;
         let (prefix, interval) = match consumer.group_protocol {
             GroupProtocol::Classic => (self.member_key(group, ""), consumer.heartbeat_interval),
             GroupProtocol::Consumer => {
                 ("broker.group.consumer.".into(), broker.group_consumer_heartbeat_interval)
             }
         };
-        let (session, third) = (time.as_millis(), time.as_millis() / 3);
+        let session = time.as_millis();
+        let third = time.as_millis() / 3;
         Change::all([
             Change::when(true, format!("{prefix}session.timeout.ms={session}"), cost),
             Change::when(interval > time / 3, format!("{prefix}heartbeat.interval.ms={third}"), ""),

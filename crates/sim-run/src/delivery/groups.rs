@@ -268,7 +268,8 @@ impl DeliveryReport {
         change: &OwnerChange,
     ) -> Reason {
         let name = &*group.name;
-        let (member, when) = (&change.member, super::at(change.at));
+        let member = &change.member;
+        let when = super::at(change.at);
         let exact = || end.delivery(name, Delivery::ExactlyOnce, "lower throughput");
         let commit = |reason: Reason| {
             let words = "commit synchronously after each poll";
@@ -540,7 +541,8 @@ fn poison_fixes(text: String) -> Reason {
 
 /// Explains the removal of members by a processing time that exceeds a timeout, if it can.
 fn too_slow(end: &EndOfRun<'_>, name: &str) -> Option<Reason> {
-    let (work, consumer) = (end.work_of(name)?, &end.scenario.consumer);
+    let work = end.work_of(name)?;
+    let consumer = &end.scenario.consumer;
     let poll_records = end.scenario.workload.poll_records;
     // A member with workers polls again once they have taken all but the last records.
     let rounds = work.workers.map_or(1, |workers| poll_records.div_ceil(length(workers.count)));

@@ -78,7 +78,8 @@ impl DeliveryReport {
     }
 
     fn loss(&self, end: &EndOfRun<'_>, topic: &Topic) -> Option<Weakness> {
-        let (acks, config) = (producer_of(end.scenario, topic).acks, end.config(&topic.name));
+        let acks = producer_of(end.scenario, topic).acks;
+        let config = end.config(&topic.name);
         let (setting, effect, limit) = if acks == AcksSetting::None {
             ("acks=0", "a record that never arrives counts as sent", None)
         } else if topic.replication_factor == 1 {
@@ -170,7 +171,8 @@ fn last_copy_is_kept(end: &EndOfRun<'_>, topic: &Topic) -> Option<String> {
 }
 
 fn too_few_outages(end: &EndOfRun<'_>, topic: &Topic) -> Option<String> {
-    let (allowed, replicas) = (end.scenario.atlas.brokers, topic.replication_factor);
+    let allowed = end.scenario.atlas.brokers;
+    let replicas = topic.replication_factor;
     let sources = too_few_sources(end.scenario, topic);
     let is_one_behind = broker_faults(end.scenario).any(|it| hits_recovery(end.scenario, it));
     if !atlas_on(end.scenario, end.view.world.seed())

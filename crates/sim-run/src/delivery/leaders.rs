@@ -36,7 +36,8 @@ impl DeliveryReport {
     ) {
         let changes = self.in_sync.entry(id).or_default();
         if changes.back().is_none_or(|last| last.epoch <= view.leader_epoch) {
-            let (committed, maximal) = (view.committed.len(), view.maximal.len());
+            let committed = view.committed.len();
+            let maximal = view.maximal.len();
             let epoch = view.leader_epoch;
             push_bounded(changes, InSync { since: now, epoch, committed, maximal, min }, CHANGES);
         }

@@ -147,7 +147,8 @@ fn limit(end: &EndOfRun<'_>, quota: ByteRate) -> Option<u64> {
 
 fn describe(end: &EndOfRun<'_>, quota: ByteRate, client: &str, throttle: &Throttle) -> String {
     let value = limit(end, quota).map(|limit| format!("={limit}")).unwrap_or_default();
-    let (name, time) = (quota.name(), seconds(ms(throttle.longest)));
+    let name = quota.name();
+    let time = seconds(ms(throttle.longest));
     format!("{client} exceeded the quota {name}{value}, and was throttled for up to {time} at once")
 }
 

@@ -184,7 +184,8 @@ impl DeliveryReport {
         if let Some(outage) = self.outages.first(super::Period::new(loss.first, until), old) {
             return Some((outage.describe(), outage.from));
         }
-        let ((since, _), (topic, partition)) = (next?, loss.tp);
+        let (since, _) = next?;
+        let (topic, partition) = loss.tp;
         let when = super::at(*since);
         Some((
             format!("the leader of {topic}-{partition} changed at {when} without a crash"),
@@ -225,7 +226,8 @@ impl DeliveryReport {
             let statement = reason
                 .advise_with("call flush() or close() before the application exits", closes)
                 .statement(ClaimKind::Unflushed, count, summary);
-            let (topic, at) = (Some(topic.to_string()), Some(first.at));
+            let topic = Some(topic.to_string());
+            let at = Some(first.at);
             statements.push(Statement { topic, at, ..statement });
         }
         statements

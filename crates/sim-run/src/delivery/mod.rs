@@ -174,7 +174,8 @@ fn ms(duration: Duration) -> u64 {
 impl DeliveryReport {
     #[must_use]
     pub fn new(scenario: &Scenario, cluster: &Cluster) -> Self {
-        let (mut groups, mut members) = (BTreeMap::new(), BTreeMap::new());
+        let mut groups = BTreeMap::new();
+        let mut members = BTreeMap::new();
         let mut consumers = Vec::new();
         let name = |process: ProcessId| -> Arc<str> { cluster.who(process).to_string().into() };
         let member = |process: ProcessId, group: &Arc<str>| {

@@ -98,7 +98,8 @@ impl DeliveryReport {
 }
 
 fn lag_note(end: &EndOfRun<'_>, name: &str, lag: &Lag<'_>, is_slow: bool) -> Note {
-    let (records, age) = (counted(lag.records, "record"), seconds(ms(lag.age)));
+    let records = counted(lag.records, "record");
+    let age = seconds(ms(lag.age));
     let mut text =
         format!("group {name} was {records} behind at the end; the oldest was {age} old");
     if is_slow && let Some((work, time)) = end.processing_time(name) {

@@ -39,7 +39,9 @@ impl DeliveryReport {
     /// resend.
     pub(super) fn failed_sends(&self, end: &EndOfRun<'_>, stall: Duration) -> Option<Statement> {
         let senders = self.plain_producers(end).filter_map(|name| self.written.senders.get(name));
-        let (mut count, mut uncertain, mut last) = (0, 0, None);
+        let mut count = 0;
+        let mut uncertain = 0;
+        let mut last = None;
         for sender in senders {
             count += sender.failed;
             uncertain += sender.uncertain;
@@ -179,7 +181,8 @@ const RESEND: &str = "resend failed records in the application";
 
 /// Returns the duplicated and the reordered records of a log that producers wrote.
 fn misplaced_in(log: &ReadableRecords) -> [Option<Misplaced>; 2] {
-    let (mut seen, mut latest) = (BTreeSet::new(), BTreeMap::new());
+    let mut seen = BTreeSet::new();
+    let mut latest = BTreeMap::new();
     let mut found = [None, None];
     for (offset, tag, _) in log.records() {
         let record = tag.record();
@@ -234,7 +237,8 @@ pub(super) fn retried_by(
             );
             return Reason::new(Cause::NoIdempotence, text).fix(section.idempotence());
         }
-        let (name, many) = ("max.in.flight.requests.per.connection", producer.max_in_flight > 1);
+        let name = "max.in.flight.requests.per.connection";
+        let many = producer.max_in_flight > 1;
         let text = match many {
             true => format!(
                 "with {setting}, a retry is written after later sends that were already in \

@@ -86,7 +86,8 @@ impl StandaloneConsumer {
                 let created = written.created_at(record).min(now);
                 self.latency.took(super::ms(now.since(created)));
             }
-            let (first, last) = (&records[0], &records[records.len() - 1]);
+            let first = &records[0];
+            let last = &records[records.len() - 1];
             let tp = (first.topic.clone(), first.partition);
             let since = written.readable_since(first, now);
             let since = since.max(self.up.unwrap_or(now));
@@ -165,7 +166,8 @@ impl DeliveryReport {
     /// offsets.
     pub(super) fn without_offsets(&self, end: &EndOfRun<'_>, found: &Logs) -> Vec<Statement> {
         let left_out = |(tp, from, to): &(TopicPartition, Offset, Offset)| {
-            let (part, found) = (self.written.parts.get(tp)?, found.get(tp)?);
+            let part = self.written.parts.get(tp)?;
+            let found = found.get(tp)?;
             let acked = part.acked.iter().filter(|acked| (*from..*to).contains(&acked.offset));
             Some(acked.filter(|acked| is_readable(end, found, acked)).count())
         };

@@ -116,7 +116,8 @@ impl DeliveryReport {
     ) -> Option<String> {
         let mut parts = self.written.parts.iter().filter(|((topic, _), _)| covers(topic));
         parts.find_map(|(tp, part)| {
-            let (log, (topic, partition)) = (logs.get(tp)?, tp);
+            let log = logs.get(tp)?;
+            let (topic, partition) = tp;
             let replicas = (end.replicas)(self.id(tp)?);
             if !replicas.is_empty() && !replicas.iter().any(|broker| end.view.world.is_up(*broker))
             {

@@ -98,7 +98,8 @@ impl DeliveryReport {
             waits.max_by_key(|(wait, _)| wait.length())
         });
         let left = |tp: &TopicPartition, next| {
-            let (part, log) = (self.written.parts.get(tp)?, logs.get(tp)?);
+            let part = self.written.parts.get(tp)?;
+            let log = logs.get(tp)?;
             let behind = part.acked.iter().rev().take_while(|acked| acked.offset >= next);
             behind.filter(|acked| is_readable(end, log, acked)).map(|acked| acked.at).min()
         };
@@ -241,7 +242,8 @@ impl DeliveryReport {
         let outage_of =
             |process: &ProcessId| self.outages.during(Period::new(when, when), |it| it == *process);
         let down: Vec<&Outage> = replicas.iter().filter_map(outage_of).collect();
-        let (left, (topic, partition)) = (replicas.len() - down.len(), tp);
+        let left = replicas.len() - down.len();
+        let (topic, partition) = tp;
         if down.is_empty() {
             return None;
         }
@@ -467,7 +469,8 @@ impl DeliveryReport {
         }
         let leader = self.leader_at(id, wait.from)?;
         let outage = self.outages.during(wait, |it| it == leader)?;
-        let (key, timeout) = ("consumer.request.timeout.ms", end.scenario.consumer.request_timeout);
+        let key = "consumer.request.timeout.ms";
+        let timeout = end.scenario.consumer.request_timeout;
         (outage.within(wait) >= least)
             .then(|| self.explain_leaderless(end, id, outage, wait, key, timeout))
     }
@@ -533,7 +536,8 @@ impl DeliveryReport {
     ) -> Option<Reason> {
         let change = reader.stalled_by.as_ref().or(reader.change.as_ref());
         let change = change.filter(|it| it.cause == ReprocessCause::Crash && it.at <= wait.to)?;
-        let (member, when) = (&change.member, at(change.at));
+        let member = &change.member;
+        let when = at(change.at);
         let is_alone = self.members.values().filter(|it| &*it.group == group).count() == 1;
         let outages = self.outages.during(wait, |process| self.is_member(group, process));
         if is_alone && outages.is_some_and(|outages| outages.within(wait) * 2 >= wait.length()) {

@@ -125,7 +125,8 @@ impl Written {
 
     /// Records the acknowledgment of a send.
     pub fn acked(&mut self, by: &Arc<str>, tp: TopicPartition, acked: Acked) {
-        let (since, now) = (acked.sent, acked.at);
+        let since = acked.sent;
+        let now = acked.at;
         self.latency.took(super::ms(now.since(since)));
         let sender = self.sender(by);
         let from = sender.failing.take().unwrap_or(since.max(sender.last));
@@ -215,7 +216,8 @@ impl Written {
     /// Records that a sender's process died, which ends its wait.
     pub fn on_exit(&mut self, by: &str) {
         if let Some(sender) = self.senders.get_mut(by) {
-            (sender.failing, sender.ending) = (None, None);
+            sender.failing = None;
+            sender.ending = None;
         }
     }
 

@@ -32,7 +32,8 @@ impl Survivors<'_> {
     /// many servers as the fault budget allows, or fewer brokers if a partition needs them.
     #[must_use]
     pub fn choose_core(&self, [mut brokers, controllers]: [Vec<ProcessId>; 2]) -> Vec<ProcessId> {
-        let (faults, budget) = (self.faults, &self.view.scenario.atlas);
+        let faults = self.faults;
+        let budget = &self.view.scenario.atlas;
         // The stabilization phase needs all servers.
         if !self.view.scenario.phases.calm.is_zero() {
             return self.view.cluster.everybody().filter(|one| !faults.is_out(*one)).collect();
@@ -139,7 +140,8 @@ impl Survivors<'_> {
     /// Returns whether at least half of a broker's session remains, so that its last heartbeat is
     /// recent. A newly active controller starts a new session for every broker.
     fn has_recent_heartbeat(&self, node: NodeId) -> bool {
-        let (world, scenario) = (self.view.world, self.view.scenario);
+        let world = self.view.world;
+        let scenario = self.view.scenario;
         let Some(active) = self.view.controller() else { return true };
         let controller = world.node(active).and_then(Process::controller);
         let Some(end) = controller.and_then(|active| active.session_end(node)) else {

@@ -32,7 +32,8 @@ impl Survivors<'_> {
     /// Draws the servers and clients of the smaller side, within the fault budget.
     fn minority(&self, rng: &mut Rng) -> Vec<ProcessId> {
         let mut inside = Vec::new();
-        let (cluster, budget) = (self.view.cluster, &self.view.scenario.atlas);
+        let cluster = self.view.cluster;
+        let budget = &self.view.scenario.atlas;
         let limits = match self.faults.atlas_on {
             true => [(Role::Broker, budget.brokers), (Role::Controller, budget.controllers)],
             false => [(Role::Broker, cluster.brokers), (Role::Controller, cluster.controllers)],
@@ -68,7 +69,8 @@ impl Survivors<'_> {
         if !self.may_take_down(process) || (is_permanent && !self.may_lose_data(process)) {
             return None;
         }
-        let (one, all) = (self.view.cluster.only(process), ProcessSet::Everybody);
+        let one = self.view.cluster.only(process);
+        let all = ProcessSet::Everybody;
         let kind = source.settings.kind;
         let (from, to) = if kind == FaultKind::Deafen { (&all, &one) } else { (&one, &all) };
         let cut = Action::Link(LinkAct::Cut, from.clone(), to.clone(), kind == FaultKind::Isolate);
@@ -97,7 +99,8 @@ impl Survivors<'_> {
         }
         let rng = &mut source.rng;
         let to = rng.pick(&peers);
-        let (from, to) = (self.view.cluster.only(from), self.view.cluster.only(to));
+        let from = self.view.cluster.only(from);
+        let to = self.view.cluster.only(to);
         let (from, to) = if rng.chance(1, 2) { (from, to) } else { (to, from) };
         let link = |act| Action::Link(act, from.clone(), to.clone(), false);
         Some(PlannedFault::temporary(link(act), link(LinkAct::Heal)))

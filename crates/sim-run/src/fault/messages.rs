@@ -69,7 +69,8 @@ impl Survivors<'_> {
         };
         let api = Some(rng.pick(apis));
         let kind = if rng.chance(1, 2) { MessageKind::Request } else { MessageKind::Response };
-        let (name, count) = (format!("late{number}"), 1 + rng.below(3));
+        let name = format!("late{number}");
+        let count = 1 + rng.below(3);
         let in_order = settings.kind == FaultKind::Hold;
         let hold = |from, to| {
             Action::Hold(MessageHold {

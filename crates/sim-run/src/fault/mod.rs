@@ -295,7 +295,8 @@ impl Source {
         if end.is_empty() {
             return Task { actions, next: Some(self.wait(index)) };
         }
-        (self.undo, self.away) = (end, unavailable);
+        self.undo = end;
+        self.away = unavailable;
         let lasts = lasts.draw(&mut self.rng);
         Task { actions, next: Some((Timer::FaultEnds(index), lasts)) }
     }

@@ -61,7 +61,8 @@ impl Survivors<'_> {
     /// Picks a target for a source: a matching process that is up and not affected by another
     /// fault.
     pub(super) fn target(&self, source: &mut Source) -> Option<ProcessId> {
-        let (view, cluster) = (self.view, self.view.cluster);
+        let view = self.view;
+        let cluster = self.view.cluster;
         let target = source.settings.target;
         let all: Vec<ProcessId> = match target {
             Target::Broker => cluster.all(Role::Broker).collect(),

@@ -65,8 +65,10 @@ impl Survivors<'_> {
     /// Plans to reassign a partition to random brokers, with the same replication factor. A source
     /// that names its topics may also cancel an ongoing reassignment.
     pub(super) fn reassign(&self, source: &mut Source) -> Option<PlannedFault> {
-        let (part, rng) = (self.random_partition(source)?, &mut source.rng);
-        let (state, cluster) = (self.view.partition(&part)?, self.view.cluster);
+        let part = self.random_partition(source)?;
+        let rng = &mut source.rng;
+        let state = self.view.partition(&part)?;
+        let cluster = self.view.cluster;
         if state.is_reassigning() {
             let cancels = !source.settings.topics.is_empty() && rng.chance(1, 2);
             return cancels.then(|| PlannedFault::of(Action::CancelReassignment(part)));
@@ -86,7 +88,8 @@ impl Survivors<'_> {
 
     /// Plans to change a topic setting and later restore it.
     pub(super) fn configure(&self, source: &mut Source) -> Option<PlannedFault> {
-        let (topic, rng) = (self.random_partition(source)?.topic, &mut source.rng);
+        let topic = self.random_partition(source)?.topic;
+        let rng = &mut source.rng;
         let (name, value) = match self.needs_all_records(&topic) {
             true => retaining_setting(rng),
             false if rng.chance(1, 2) => retaining_setting(rng),
@@ -126,11 +129,13 @@ impl Survivors<'_> {
     /// Plans to delete records from the start of a partition, half of the time all of them. Keeps
     /// changelogs and the records that an application has not read yet.
     pub(super) fn trim(&self, source: &mut Source) -> Option<PlannedFault> {
-        let (part, rng) = (self.random_partition(source)?, &mut source.rng);
+        let part = self.random_partition(source)?;
+        let rng = &mut source.rng;
         let view = self.view;
         let leader = view.process(view.partition(&part)?.leader)?;
         let replica = view.replica(leader, view.id(&part)?)?;
-        let (start, end) = (replica.start, deletable_offset(view, &part, replica.high_watermark));
+        let start = replica.start;
+        let end = deletable_offset(view, &part, replica.high_watermark);
         let length = u64::try_from(end - start).ok().filter(|length| *length > 0)?;
         let less = if rng.chance(1, 2) { 0 } else { rng.below(length) };
         let to = end.0 - i64::try_from(less).expect("the distance fits i64");

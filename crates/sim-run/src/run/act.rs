@@ -343,7 +343,8 @@ impl Run {
                 self.workload.transact(producer, *act, &mut self.world)
             }
             Action::SendOffsets(producer, consumer) => {
-                let (producer, member) = (now.producer(producer)?, now.member(consumer)?);
+                let producer = now.producer(producer)?;
+                let member = now.member(consumer)?;
                 self.workload.send_offsets(producer, member, &mut self.world)
             }
             Action::Member(act, consumer) => {
@@ -369,7 +370,8 @@ impl Run {
         if matches!(act, ProcessAct::Start | ProcessAct::Restart) {
             self.faults.add_broker(process);
         }
-        let (world, watch) = (&mut self.world, &mut self.watch);
+        let world = &mut self.world;
+        let watch = &mut self.watch;
         match act {
             ProcessAct::Crash => processes::crash(process, world, watch),
             ProcessAct::Start => self.shutdowns.start(process, world, watch),
@@ -403,7 +405,8 @@ impl Run {
         to: &ProcessSet,
         both: bool,
     ) -> Option<()> {
-        let (senders, receivers) = (self.evaluator().group(from)?, self.evaluator().group(to)?);
+        let senders = self.evaluator().group(from)?;
+        let receivers = self.evaluator().group(to)?;
         let is_all = |group: &ProcessSet| !matches!(group, ProcessSet::Nodes(_));
         let cut_off: &[ProcessId] = match (is_all(from), is_all(to)) {
             (false, true) => &senders,
@@ -426,7 +429,8 @@ impl Run {
             true => Some(vec![None]),
             false => Some(now.group(group)?.into_iter().map(Some).collect()),
         };
-        let (from, to) = (ends(&hold.from)?, ends(&hold.to)?);
+        let from = ends(&hold.from)?;
+        let to = ends(&hold.to)?;
         self.held.hold(hold, &from, &to, &mut self.world);
         Some(true)
     }

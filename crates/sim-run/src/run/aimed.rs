@@ -86,7 +86,8 @@ impl Run {
 
     /// Calls the aim, executes its actions and sets its timer. Removes it after the safety phase.
     fn with_aim<T>(&mut self, call: impl FnOnce(&mut Aim, &mut Context<'_>) -> T) -> Option<T> {
-        let (mut aimed, now) = (self.aimed.take()?, self.world.now());
+        let mut aimed = self.aimed.take()?;
+        let now = self.world.now();
         let Phase::Safety { until } = self.phase else {
             self.watch.risks = None;
             return None;

@@ -172,7 +172,8 @@ impl AppTimeline {
                 && is_app
                 && note.offset != Offset::NONE
             {
-                let (topic, partition) = (&note.topic, note.partition);
+                let topic = &note.topic;
+                let partition = note.partition;
                 let text =
                     format!("has no position in {topic}-{partition} and starts at {}", note.offset);
                 self.push(world, process, &text, Kind::Move);
@@ -220,7 +221,8 @@ impl AppTimeline {
             }
             ApplicationNote::Rebalanced { change, .. } => (moved(change), Kind::Move),
             ApplicationNote::Applied(note) => {
-                let (by, id) = (&note.by, &note.id);
+                let by = &note.by;
+                let id = &note.id;
                 (format!("applies request {id} for {by}: {}", changes(&note.changes)), named(id))
             }
             ApplicationNote::Retried { id, attempt, .. } => {
@@ -233,7 +235,9 @@ impl AppTimeline {
                 (format!("skips {id} as a duplicate"), named(id))
             }
             ApplicationNote::Restored(note) => {
-                let (changelog, partition, end) = (&note.changelog, note.partition, note.upto);
+                let changelog = &note.changelog;
+                let partition = note.partition;
+                let end = note.upto;
                 let text = format!("restores its state from {changelog}-{partition} up to {end}");
                 (text, Kind::Move)
             }
@@ -297,7 +301,8 @@ impl AppTimeline {
     /// same keys.
     fn records(&self, subject: &Subject, key: Option<&Bytes>) -> (Vec<&Entry>, Vec<&Entry>) {
         let mut needles: BTreeSet<&Bytes> = key.into_iter().collect();
-        let (mut named, mut others) = (Vec::new(), Vec::new());
+        let mut named = Vec::new();
+        let mut others = Vec::new();
         let mut passed = BTreeSet::new();
         for line in &self.entries {
             match &line.kind {
@@ -406,7 +411,8 @@ fn describe_work(note: &WorkedNote) -> String {
         let _ = write!(text, " on attempt {attempt}");
     }
     let sent = |record: &SendRecord| {
-        let (key, value) = (record.key.as_ref(), record.value.as_ref());
+        let key = record.key.as_ref();
+        let value = record.value.as_ref();
         format!("{} {} = {}", record.topic, text_of(key), text_of(value))
     };
     match (again_after, &emitted[..]) {

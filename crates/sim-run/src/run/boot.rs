@@ -86,7 +86,8 @@ pub fn draw_network(scenario: &Scenario, world: &mut World<Process>) -> NetworkF
             return range.low;
         }
         // Draws one of 1001 evenly spaced values from low to high.
-        let (low, high) = (range.low, range.high);
+        let low = range.low;
+        let high = range.high;
         let scale = u32::MAX / 1_000;
         let fine = |ratio: Ratio| {
             u128::from(ratio.numerator) * u128::from(scale) / u128::from(ratio.denominator)

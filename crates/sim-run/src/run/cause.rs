@@ -26,7 +26,8 @@ pub(super) fn of_invariant(
     let defects: Vec<&Defect> =
         Defect::ALL.iter().filter(|it| scenario.defects.has(**it)).collect();
     if let [defect] = defects[..] {
-        let (id, rule) = (defect.id(), rule(*defect));
+        let id = defect.id();
+        let rule = rule(*defect);
         let text = format!("the scenario turns on the bug {id}, which breaks this rule: {rule}");
         return Reason::new(Cause::Defect, text);
     }

@@ -38,7 +38,9 @@ impl Disks {
                 Timer::DiskResumes(process).set(world, at);
             }
             DiskAct::Slow(time) => {
-                let (flush, save, load) = (*time, *time, *time);
+                let flush = *time;
+                let save = *time;
+                let load = *time;
                 world.set_disk(process, DiskFaults { flush, save, load, ..self.baseline.clone() });
             }
             DiskAct::Rot(part) => {

@@ -100,7 +100,8 @@ impl Evaluator<'_> {
             ProcessSet::Except(group, excluded) => {
                 let excluded: Option<Vec<ProcessId>> =
                     excluded.iter().map(|node| self.node(node)).collect();
-                let (mut all, excluded) = (self.group(group)?, excluded?);
+                let mut all = self.group(group)?;
+                let excluded = excluded?;
                 all.retain(|process| !excluded.contains(process));
                 Some(all)
             }

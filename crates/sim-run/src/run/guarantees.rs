@@ -55,7 +55,8 @@ fn readers(scenario: &Scenario) -> Vec<Pipeline> {
 /// Weakens an application's guarantee to what the settings can provide. Without idempotence its
 /// input may be duplicated or reordered, and without acks=all its output may be lost.
 fn achievable(pipeline: Pipeline, inputs: &ProducerConfig, outputs: &ProducerConfig) -> Pipeline {
-    let (once, safe) = (inputs.is_idempotent(), outputs.acks == AcksSetting::All);
+    let once = inputs.is_idempotent();
+    let safe = outputs.acks == AcksSetting::All;
     let guarantee = match pipeline.promise {
         DeliveryGuarantee::AtMostOnce if once => DeliveryGuarantee::AtMostOnce,
         DeliveryGuarantee::AtLeastOnce if safe => DeliveryGuarantee::AtLeastOnce,

@@ -11,7 +11,9 @@ use crate::rows::{row, unwrapped_row};
 #[must_use]
 pub fn of_run(report: &Report) -> String {
     let rows = report.holes.iter().map(|(issue, count)| {
-        let (name, times, steps) = (issue.name(), counted(*count, "time"), issue.steps());
+        let name = issue.name();
+        let times = counted(*count, "time");
+        let steps = issue.steps();
         row("known issue", &format!("{name} ({times}), which Apache Kafka also has: {steps}"))
     });
     rows.collect()
@@ -27,7 +29,8 @@ pub fn of_sweep(reports: &[Report]) -> String {
         let mut affected = reports.iter().filter(has_issue);
         if let Some(first) = affected.next() {
             let runs = counted(1 + affected.map(|_| 1).sum::<u64>(), "run");
-            let (name, repro) = (issue.name(), &first.repro);
+            let name = issue.name();
+            let repro = &first.repro;
             let line = format!("{name}, which Apache Kafka also has, in {runs}; first: {repro}");
             text += &unwrapped_row("known issue", &line);
         }

@@ -43,7 +43,8 @@ impl Line {
     /// Formats the line with its time: `   3.142 s  b1  leads orders-0`.
     #[must_use]
     pub fn print(&self) -> String {
-        let (s, ms) = (self.at.ms() / 1_000, self.at.ms() % 1_000);
+        let s = self.at.ms() / 1_000;
+        let ms = self.at.ms() % 1_000;
         format!("{s:>4}.{ms:03} s  {:<3} {}", self.who, self.what)
     }
 

@@ -67,7 +67,8 @@ impl RunView<'_> {
         {
             return None;
         }
-        let (after, responses) = (self.workload.advance(), self.workload.answered());
+        let after = self.workload.advance();
+        let responses = self.workload.answered();
         let written = &scenario.workload.topics;
         let is_stuck = |topic: usize, partition: usize| {
             // A log that has lost all its data restarts at a low offset.
@@ -108,7 +109,8 @@ impl RunView<'_> {
     /// Describes a consumer or group that has not read everything. Permanently failed consumers are
     /// ignored.
     pub fn unread(&self) -> Option<String> {
-        let (expected, gone) = (self.expected_reads(), &self.survivors.faults.gone);
+        let expected = self.expected_reads();
+        let gone = &self.survivors.faults.gone;
         self.workload.unread(&expected, gone).or_else(|| {
             let group = self.view.scenario.group.as_ref()?;
             // With auto.offset.reset=latest a group may skip records. The delivery report covers
@@ -131,8 +133,10 @@ impl RunView<'_> {
     /// slower than the producers, which violates nothing.
     pub fn is_only_lagging(&self) -> bool {
         let Some(delivery) = &self.watch.account else { return false };
-        let (scenario, now) = (self.view.scenario, self.view.world.now());
-        let (expected, gone) = (self.expected_reads(), &self.survivors.faults.gone);
+        let scenario = self.view.scenario;
+        let now = self.view.world.now();
+        let expected = self.expected_reads();
+        let gone = &self.survivors.faults.gone;
         let is_reading = |group: &str| delivery.is_group_reading(group, scenario, now);
         let mut behind: Vec<bool> = Vec::new();
         if self.unprocessed().is_some() {
@@ -209,7 +213,8 @@ impl RunView<'_> {
     fn last_visible(&self, part: &Part) -> Option<i64> {
         let view = self.view;
         let leader = view.process(view.partition(part)?.leader)?;
-        let (id, checkers) = (view.id(part)?, self.watch.checkers.as_ref()?);
+        let id = view.id(part)?;
+        let checkers = self.watch.checkers.as_ref()?;
         let replica = view.replica(leader, id).filter(|replica| replica.leads)?;
         let Offset(last) = checkers.last_visible_below(id, replica.last_stable)?;
         Some(last)
@@ -262,7 +267,8 @@ impl RunView<'_> {
     /// requirement on `processed` takes precedence, and a minimum of 0 allows an application
     /// without input.
     pub fn idle_app(&self) -> Option<String> {
-        let (view, scenario) = (self.view, self.view.scenario);
+        let view = self.view;
+        let scenario = self.view.scenario;
         let mut required = scenario.require.iter().chain(&scenario.atlas.require);
         let required = required.find(|required| required.name.starts_with("processed"));
         if required.is_some_and(|required| required.at_least == 0) {

@@ -176,7 +176,8 @@ impl Run {
         }
         let until = self.world.now() + self.scenario.phases.safety;
         self.phase = Phase::Safety { until };
-        let (on, is_replay) = (self.scenario.workload.automatic, self.decisions.is_replaying());
+        let on = self.scenario.workload.automatic;
+        let is_replay = self.decisions.is_replaying();
         self.workload.set_sending(on, is_replay, &mut self.world);
         self.begin_faults();
         if !self.script.is_empty() {
@@ -205,7 +206,8 @@ impl Run {
         }
         self.heal_core();
         let now = self.world.now();
-        let (before, responses) = (self.workload.advance().to_vec(), self.workload.answered());
+        let before = self.workload.advance().to_vec();
+        let responses = self.workload.answered();
         let probes = Probes { before, responses: responses.to_vec(), next: now };
         let until = now + self.scenario.phases.liveness;
         self.workload.sending = false;
@@ -247,7 +249,8 @@ impl Run {
         if now >= probes.next {
             // Producers may be blocked on a leaderless partition, so elect a leader even if no
             // producer is free.
-            let (has_probed, has_elected) = (self.send_probes(), self.elect_unclean(until));
+            let has_probed = self.send_probes();
+            let has_elected = self.elect_unclean(until);
             if has_probed || has_elected {
                 probes.next = now + PROBE;
             }
@@ -270,21 +273,24 @@ impl Run {
     }
 
     fn begin_stabilization(&mut self) {
-        let (now, phases) = (self.world.now(), self.scenario.phases);
+        let now = self.world.now();
+        let phases = self.scenario.phases;
         let is_whole = self.faults.gone.is_empty() && self.faults.data_loss.lost_voters.is_empty();
         if let Some(conformance) = &mut self.watch.conformance
             && is_whole
             && !phases.calm.is_zero()
         {
             conformance.instability = Some((now, String::new()));
-            let (on, is_replay) = (self.scenario.workload.automatic, self.decisions.is_replaying());
+            let on = self.scenario.workload.automatic;
+            let is_replay = self.decisions.is_replaying();
             self.workload.set_sending(on, is_replay, &mut self.world);
             self.phase = Phase::Calm { until: now + phases.liveness + phases.calm };
         }
     }
 
     fn tick_stabilization(&mut self, until: Instant) {
-        let (now, phases) = (self.world.now(), self.scenario.phases);
+        let now = self.world.now();
+        let phases = self.scenario.phases;
         let last =
             self.watch.conformance.as_ref().and_then(|conformance| conformance.instability.clone());
         let last = last.filter(|(at, _)| now.since(*at) < phases.calm).map(|(_, text)| text);
@@ -293,7 +299,8 @@ impl Run {
             return;
         }
         if let Some(checkers) = &mut self.watch.checkers {
-            let (calm, within) = (print_duration(phases.calm), print_duration(phases.liveness));
+            let calm = print_duration(phases.calm);
+            let within = print_duration(phases.liveness);
             checkers.expect(Check::Calm, instability.is_none(), || {
                 format!(
                     "the cluster was not stable for {calm} at any time within {within}; last \
@@ -309,7 +316,8 @@ impl Run {
     /// Sends one record from a free producer to each partition that can acknowledge it. Returns
     /// false if no producer is free.
     fn send_probes(&mut self) -> bool {
-        let (judge, written) = (self.judge(), &self.scenario.workload.topics);
+        let judge = self.judge();
+        let written = &self.scenario.workload.topics;
         let takes =
             |part: &Part| judge.survivors.acknowledge(part) && written.contains(&part.topic);
         let mut parts = judge.view.partitions();
@@ -370,9 +378,11 @@ impl Run {
         {
             return self.final_checks(false);
         }
-        let (lasts, needed) = (self.scenario.phases.liveness, self.scenario.recovery_time());
+        let lasts = self.scenario.phases.liveness;
+        let needed = self.scenario.recovery_time();
         if lasts < needed {
-            let (lasts, needed) = (print_duration(lasts), print_duration(needed));
+            let lasts = print_duration(lasts);
+            let needed = print_duration(needed);
             missing += &format!(
                 " (within phases.liveness = {lasts}; the configured timeouts can take {needed}, \
                  which is the default)"

@@ -160,8 +160,11 @@ impl Recording {
             let found = root.string(key)?;
             found.ok_or_else(|| root.error(key, location, "is missing", "record the run again"))
         };
-        let (scenario_file, scenario_text) = (string("file")?, string("text")?);
-        let (seed, verdict, digest) = (string("seed")?, string("verdict")?, string("digest")?);
+        let scenario_file = string("file")?;
+        let scenario_text = string("text")?;
+        let seed = string("seed")?;
+        let verdict = string("verdict")?;
+        let digest = string("digest")?;
         let number = |root: &Table<'_>, key: &'static str, text: &str| {
             let invalid =
                 |_| root.error(key, root.place(), "is not a number", "record the run again");
@@ -173,7 +176,8 @@ impl Recording {
         let mut strings = |key: &'static str| -> Result<Vec<String>, Error> {
             Ok(root.strings(key)?.into_iter().map(|(_, text)| text).collect())
         };
-        let (overrides, broken) = (strings("set")?, strings("broken")?);
+        let overrides = strings("set")?;
+        let broken = strings("broken")?;
         let pair = |text: String| {
             let (key, value) = text.split_once('=').unwrap_or((&text, ""));
             (key.to_string(), value.to_string())

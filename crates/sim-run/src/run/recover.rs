@@ -16,7 +16,8 @@ impl Run {
         let survives = self.survivors().survive(crashed);
         self.faults.atlas_on &= survives;
         let scenario = Arc::make_mut(&mut self.scenario);
-        (scenario.atlas.brokers, scenario.atlas.controllers) = (0, 0);
+        scenario.atlas.brokers = 0;
+        scenario.atlas.controllers = 0;
         scenario.phases.safety = time;
         // The scenario's own liveness time may only cover its planned faults.
         if !scenario.phases.liveness.is_zero() {

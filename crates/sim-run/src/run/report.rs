@@ -172,7 +172,8 @@ impl RunView<'_> {
 
     /// Builds the report around a delivery report.
     pub(super) fn report_of(&self, ending: &Ending, mut summary: Summary) -> Report {
-        let (scenario, world) = (self.view.scenario, self.view.world);
+        let scenario = self.view.scenario;
+        let world = self.view.world;
         let history = self.workload.history;
         let coverage = &self.watch.marks;
         let faults = world.delivered_faults().iter().filter(|(_, count)| *count > 0);
@@ -213,7 +214,8 @@ impl RunView<'_> {
             report.holes.extend(checkers.holes());
             for check in Check::ALL {
                 let count = checkers.count(*check);
-                let (code, name) = (check.code().to_string(), check.name().to_string());
+                let code = check.code().to_string();
+                let name = check.name().to_string();
                 report.checks.push((code, name, count.checked, count.violations));
             }
             report.findings.extend(checkers.violations().iter().map(|violation| Finding {
@@ -241,7 +243,8 @@ impl RunView<'_> {
 
     /// Returns the nonzero counters of coordinators and applications.
     fn counters(&self) -> Vec<(String, u64)> {
-        let (coordinators, checkers) = (self.view.coordinators, self.watch.checkers.as_ref());
+        let coordinators = self.view.coordinators;
+        let checkers = self.watch.checkers.as_ref();
         let mut list: Vec<(String, u64)> = vec![
             ("reordered".into(), checkers.map_or(0, Checkers::reordered)),
             ("committed".into(), coordinators.committed),
@@ -297,7 +300,8 @@ impl RunView<'_> {
 
     /// Returns the check code or claim key of the first finding, and its cause.
     fn diagnose(&self, summary: &Summary, report: &Report) -> Option<(String, Reason)> {
-        let (scenario, finding) = (self.view.scenario, report.findings.first()?);
+        let scenario = self.view.scenario;
+        let finding = report.findings.first()?;
         if !finding.is_of_claims() {
             let reason =
                 cause::of_invariant(scenario, report, finding, summary.group_stall.as_ref());

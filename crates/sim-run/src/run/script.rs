@@ -126,7 +126,8 @@ impl Script {
     /// Returns what a step that has waited since [`Script::since`] does now.
     #[must_use]
     pub fn due(&self, step: &Step, now: &Evaluator<'_>) -> StepDue {
-        let (time, begin) = (now.view.world.now(), self.since + step.after);
+        let time = now.view.world.now();
+        let begin = self.since + step.after;
         if time < begin {
             return StepDue::Nothing;
         }

@@ -58,7 +58,8 @@ fn a_replay_continues_with_fewer_decisions_as_a_fresh_replay_would() {
     let (scenario, text) = scenario("[network]\nloss = \"5/1000\"");
     let (_, whole) = record(&scenario, text, 5);
     let replaying = |recording: &Recording| Run::replaying(recording.clone(), None).unwrap();
-    let (mut run, half) = (replaying(&whole), whole.decisions.len() / 2);
+    let mut run = replaying(&whole);
+    let half = whole.decisions.len() / 2;
     while run.decisions.replayed() < u64::try_from(half).unwrap() {
         run.step();
     }

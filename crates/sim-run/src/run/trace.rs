@@ -75,7 +75,8 @@ impl Trace {
                     "effect" => "    <",
                     _ => "!",
                 };
-                let (s, us) = (nanos / 1_000_000_000, nanos / 1_000 % 1_000_000);
+                let s = nanos / 1_000_000_000;
+                let us = nanos / 1_000 % 1_000_000;
                 format!("{event:>8} {s:>4}.{us:06} {name:<4} {symbol} {text}")
             }
             Format::Jsonl => serde_json::json!({

@@ -59,7 +59,8 @@ impl Workload {
         world: &mut World<Process>,
     ) -> bool {
         let member = &mut self.members[member];
-        let (mut positions, group) = (member.take_positions(), member.metadata().clone());
+        let mut positions = member.take_positions();
+        let group = member.metadata().clone();
         if let Some(Process::Consumer(consumer)) = world.node(member.process) {
             consumer.add_epochs(&mut positions);
         }

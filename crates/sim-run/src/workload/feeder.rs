@@ -147,7 +147,8 @@ impl Feeder {
         let ((record, is_repeat), since) = self.pending.remove(&call)?;
         self.feed.answered(&record, outcome);
         let tag = Tag::of(record.key.as_ref(), record.value.as_ref());
-        let (by, topic) = (Arc::clone(by), record.topic.clone());
+        let by = Arc::clone(by);
+        let topic = record.topic.clone();
         if let Outcome::Sent { .. } = outcome {
             self.acked += 1;
             if self.table.repeat.draw(&mut self.repeats) {

@@ -313,7 +313,8 @@ impl MemberClient {
     /// Collects finished records from the workers, gives them new ones, and commits if that is due.
     /// Returns when to call this again.
     fn run_pool(&mut self, world: &mut World<Process>) -> Option<Instant> {
-        let (now, by_client) = (world.now(), self.work.is_client_to_commit());
+        let now = world.now();
+        let by_client = self.work.is_client_to_commit();
         let pool = self.pool.as_mut()?;
         let finished = pool.advance(now, self.work.work, &mut self.rng);
         let wake = pool.wake(now);
@@ -351,7 +352,8 @@ impl MemberClient {
             if *outcome != Outcome::Done && !self.closing {
                 self.retry_commit(&positions);
             }
-            let (consumer, group) = (self.number, Arc::clone(&self.work.id));
+            let consumer = self.number;
+            let group = Arc::clone(&self.work.id);
             self.events.push(ClientEvent::Committed {
                 consumer,
                 group,
@@ -438,7 +440,8 @@ impl MemberClient {
                 self.work_on(world, records)
             }
             Outcome::Rebalanced(change) => {
-                let (consumer, group) = (self.number, Arc::clone(&self.work.id));
+                let consumer = self.number;
+                let group = Arc::clone(&self.work.id);
                 self.events.push(ClientEvent::Rebalanced {
                     consumer,
                     group,
@@ -582,7 +585,8 @@ impl MemberClient {
     /// Reports records as processed, up to one that crashes the application. Returns false if
     /// there is such a record.
     fn process_records(&mut self, seed: Seed, records: &Arc<[ConsumedRecord]>) -> bool {
-        let (share, action) = (self.work.poison, self.work.on_poison);
+        let share = self.work.poison;
+        let action = self.work.on_poison;
         // The draw depends only on the record, so that every member fails on it.
         let is_poison = |record: &ConsumedRecord| {
             let tag = || Tag::of(record.key.as_ref(), record.value.as_ref()).mixed();
@@ -590,7 +594,8 @@ impl MemberClient {
         };
         let mut done = Arc::clone(records);
         for (index, record) in records.iter().enumerate().filter(|(_, it)| is_poison(it)) {
-            let (consumer, record) = (self.number, Box::new(record.clone()));
+            let consumer = self.number;
+            let record = Box::new(record.clone());
             self.events.push(ClientEvent::Poisoned { consumer, record, action });
             if action == PoisonAction::Crash {
                 done = records[..index].into();

@@ -304,7 +304,8 @@ impl Workload {
         call: CallId,
         outcome: &Outcome,
     ) {
-        let (member, before) = (&mut self.members[index], self.events.len());
+        let member = &mut self.members[index];
+        let before = self.events.len();
         let timer = member.returned(world, call, outcome);
         self.events.append(&mut member.events);
         let process = member.process;

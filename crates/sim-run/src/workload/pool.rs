@@ -190,7 +190,8 @@ mod tests {
     /// Returns the offsets to commit when the first of four records is slow, the second is
     /// finished, and the third is in progress.
     fn reported(position: CommitPosition) -> Vec<i64> {
-        let (mut pool, mut rng) = (Pool::new(Workers { count: 2, position }), Rng::new([1; 32]));
+        let mut pool = Pool::new(Workers { count: 2, position });
+        let mut rng = Rng::new([1; 32]);
         let mut reported = Vec::new();
         let mut note =
             |pool: &mut Pool| reported.extend(pool.new_positions().iter().map(|(_, at)| at.0));
@@ -218,7 +219,8 @@ mod tests {
     #[test]
     fn a_released_partition_finishes_its_work_without_committing() {
         let workers = Workers { count: 1, position: CommitPosition::Highest };
-        let (mut pool, mut rng) = (Pool::new(workers), Rng::new([1; 32]));
+        let mut pool = Pool::new(workers);
+        let mut rng = Rng::new([1; 32]);
         pool.take(&records(5..8));
         pool.advance(at(0), seconds(2), &mut rng);
         pool.release(&[("orders".into(), 0)]);
@@ -234,7 +236,8 @@ mod tests {
     #[test]
     fn work_that_takes_no_time_is_done_at_once() {
         let workers = Workers { count: 2, position: CommitPosition::Done };
-        let (mut pool, mut rng) = (Pool::new(workers), Rng::new([1; 32]));
+        let mut pool = Pool::new(workers);
+        let mut rng = Rng::new([1; 32]);
         pool.take(&records(5..12));
         assert_eq!(pool.advance(at(0), seconds(0), &mut rng), records(5..12));
         assert_eq!(pool.new_positions(), [(("orders".into(), 0), Offset(12))]);

@@ -155,7 +155,8 @@ impl ProducerClient {
         });
         // A call to a process that is down never returns.
         if world.is_up(self.process) {
-            let (number, topic) = (self.sent, topic.clone());
+            let number = self.sent;
+            let topic = topic.clone();
             self.pending.push(Pending { number, topic, since: world.now() });
         }
         world.call(self.process, self.call_id(self.sent), Arc::new(op));

@@ -387,7 +387,8 @@ mod tests {
 
     #[test]
     fn an_open_transaction_ends_even_after_sending_stops() {
-        let (commit, abort) = (Due::End(Decision::Commit), Due::End(Decision::Abort));
+        let commit = Due::End(Decision::Commit);
+        let abort = Due::End(Decision::Abort);
         let table = [
             // The stage, what is due while producers send, and what is due after they stop.
             (TransactionStage::New, Due::Nothing, Due::Nothing),
@@ -409,9 +410,11 @@ mod tests {
 
     #[test]
     fn a_failed_commit_aborts_and_an_unknown_result_replaces_the_client() {
-        let (commit, abort) = (Decision::Commit, Decision::Abort);
+        let commit = Decision::Commit;
+        let abort = Decision::Abort;
         let must_abort = open(0, true, true);
-        let (abortable, fenced) = (ErrorCode::TransactionAbortable, ErrorCode::ProducerFenced);
+        let abortable = ErrorCode::TransactionAbortable;
+        let fenced = ErrorCode::ProducerFenced;
         let rotated = ErrorCode::InvalidProducerIdMapping;
         let table = [
             // committed, aborted, unknown, fenced

@@ -42,11 +42,13 @@ pub struct Fingerprint {
 
 impl Fingerprint {
     pub fn of(partition: &Partition, batch: &[Bytes]) -> Fingerprint {
-        let (mut hasher, mut sequence) = (FxHasher::default(), None);
+        let mut hasher = FxHasher::default();
+        let mut sequence = None;
         for_each_record(batch, |header, record| {
             (record.key, record.value).hash(&mut hasher);
             if header.has_producer() {
-                let (producer, epoch) = (header.producer_id.0, header.producer_epoch.0);
+                let producer = header.producer_id.0;
+                let epoch = header.producer_epoch.0;
                 sequence = Some(Sequence { producer, epoch, first: header.base_sequence });
             }
         });
@@ -165,7 +167,8 @@ impl<'a> Recorder<'a> {
     fn sent(&mut self, history: &mut History, seen: &Observed, image: &Image) {
         let Observed { at, request, .. } = seen;
         let instance = &Instance::from_label(&seen.client);
-        let (api, process) = (request.api(), instance.process());
+        let api = request.api();
+        let process = instance.process();
         let partitions = partitions_of(request, image);
         record_topics(history, request, &partitions);
         let mut topics = vec![None];
@@ -180,7 +183,8 @@ impl<'a> Recorder<'a> {
         client.last_requests.insert(api, *at);
         let starts = matches!(api, Api::Fetch | Api::SyncGroup | Api::ConsumerGroupHeartbeat);
         if (starts && !client.has_started) || api == Api::SyncGroup {
-            (client.has_started, history.joined) = (true, *at);
+            client.has_started = true;
+            history.joined = *at;
         }
         if let Request::Fetch(fetch) = &**request {
             self.add_positions(client, seen, fetch, partitions);
@@ -479,7 +483,8 @@ fn add_end(history: &mut History, seen: &Observed, id: &Name, is_commit: bool) {
 }
 
 fn reader_of(commit: &Commit) -> Reader {
-    let (topic, group) = (commit.of.topic.clone(), commit.group.clone());
+    let topic = commit.of.topic.clone();
+    let group = commit.group.clone();
     Reader { process: commit.by.process().into(), topic, group }
 }
 

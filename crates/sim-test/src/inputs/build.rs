@@ -88,7 +88,9 @@ fn http_path(test: &Test, topics: &[TopicName]) -> Result<Template, InputError> 
 
 /// Builds the inputs of a test. Inputs with the same key share a partition.
 pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
-    let (spec, topics, mut registry) = (&test.spec, test.origins(), Registry::default());
+    let spec = &test.spec;
+    let topics = test.origins();
+    let mut registry = Registry::default();
     let max_count = MAX_COUNT / topics.len();
     let check_count = |count: usize| match (1..=max_count).contains(&count) {
         true => Ok(count),
@@ -99,11 +101,14 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
     let allows_unique_keys =
         test.transport == Transport::Kafka && Kind::Reordered.bound(&test.claims).is_none();
     let path = http_path(test, &topics)?;
-    let (mut streams, mut warnings, mut count) = (Vec::new(), Vec::new(), 0);
+    let mut streams = Vec::new();
+    let mut warnings = Vec::new();
+    let mut count = 0;
     for name in &topics {
         let format = &spec.format_of_input(name);
         let source = source::read(test, format, workspace)?;
-        let (codecs, has_token_in_path) = (&codecs[name], path.has_token());
+        let codecs = &codecs[name];
+        let has_token_in_path = path.has_token();
         let builder =
             Builder { format, codecs, topics: &topics, has_token_in_path, allows_unique_keys };
         let in_topic = |error: InputError| {

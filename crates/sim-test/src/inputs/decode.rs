@@ -25,7 +25,8 @@ pub struct Decoder<'a> {
 
 /// Returns the keys and the values of encoded headers, except for those that the test adds.
 fn header_fields(headers: &[u8]) -> Vec<&[u8]> {
-    let (mut fields, mut at) = (Vec::new(), 0);
+    let mut fields = Vec::new();
+    let mut at = 0;
     let _count = varint::read(headers, &mut at);
     while let Some(length) = varint::read(headers, &mut at) {
         // The length of null is -1.
@@ -62,7 +63,8 @@ impl Decoder<'_> {
 
     /// Returns the inputs whose tokens are in the key, the value or the headers of a record.
     pub fn tokens(&self, topic: &str, record: &RecordView<'_>) -> BTreeSet<usize> {
-        let (finder, codecs) = (&self.inputs.finder, self.inputs.codecs(topic));
+        let finder = &self.inputs.finder;
+        let codecs = self.inputs.codecs(topic);
         let headers = header_fields(record.headers).into_iter().map(|it| (Some(it), None));
         let key = self.framed(record, KEY_SCHEMA_HEADER, record.key);
         let value = self.framed(record, VALUE_SCHEMA_HEADER, record.value);
@@ -70,7 +72,8 @@ impl Decoder<'_> {
             (key.as_deref().or(record.key), codecs.key.as_ref()),
             (value.as_deref().or(record.value), codecs.value.as_ref()),
         ];
-        let (mut found, mut undecoded) = (BTreeSet::new(), Vec::new());
+        let mut found = BTreeSet::new();
+        let mut undecoded = Vec::new();
         for (field, codec) in fields.into_iter().chain(headers) {
             let Some(field) = field else { continue };
             found.extend(finder.in_field(field));
@@ -91,7 +94,8 @@ impl Decoder<'_> {
 
     /// Returns the fields of a record that was written at about this time.
     pub fn fields(&self, topic: &str, record: &RecordView<'_>, now: Timestamp) -> Fields {
-        let (codecs, mut fields) = (self.inputs.codecs(topic), Fields::new());
+        let codecs = self.inputs.codecs(topic);
+        let mut fields = Fields::new();
         let mut add = |path: String, codec: Option<&Codec>, bytes: Option<&[u8]>| {
             let decode = |bytes| self.with_schema(codec, bytes).unwrap_or_else(|| guess(bytes));
             flatten(path, &bytes.map_or(Value::Null, decode), now, &mut fields);

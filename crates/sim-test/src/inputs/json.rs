@@ -98,7 +98,8 @@ pub fn find_field(text: &str, field: &str) -> Result<FieldSpan, InputError> {
         if !text[value.start..].starts_with('{') {
             return Err(InputError::TokenField { first: first.into(), field: field.into() });
         }
-        (object, path) = (value.start, rest);
+        object = value.start;
+        path = rest;
     }
 }
 

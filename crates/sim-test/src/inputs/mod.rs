@@ -156,7 +156,8 @@ impl Inputs {
     }
 
     fn render(&self, stream: &Stream, values: &Values) -> Result<Input, InputError> {
-        let (pattern, codecs) = (stream.pattern(values), self.codecs(&stream.topic.name));
+        let pattern = stream.pattern(values);
+        let codecs = self.codecs(&stream.topic.name);
         let encode = |template: &Option<Template>, codec: &Option<Codec>| match (
             template.as_ref().map(|it| it.render(values)),
             codec,
@@ -192,7 +193,8 @@ impl Inputs {
 
     /// Returns input `number % count` with the token of `number`, which must be below the capacity.
     pub fn get(&self, number: usize) -> Result<Input, InputError> {
-        let (stream, values) = (self.stream(number), self.values(number));
+        let stream = self.stream(number);
+        let values = self.values(number);
         let pattern = stream.pattern(&values);
         let timestamp = if self.is_fixed || pattern.templates().any(Template::has_event_time) {
             Some(values.time)

@@ -37,7 +37,9 @@ impl Pattern {
         let literal = |bytes: Option<Vec<u8>>| bytes.map(Template::literal);
         let headers =
             headers.into_iter().map(|it| Header { name: it.name, value: literal(it.value) });
-        let (key, value, headers) = (literal(key), literal(value), headers.collect());
+        let key = literal(key);
+        let value = literal(value);
+        let headers = headers.collect();
         Pattern { key, value, headers, timestamp, location: String::new() }
     }
 
@@ -77,7 +79,8 @@ fn decoded_sample(line: &[u8], codecs: &Codecs) -> Result<Sample, InputError> {
         (Some(codec), Some(bytes)) => codec.to_json(bytes).map(Some),
         (_, bytes) => Ok(bytes),
     };
-    let (key, value) = (decode(&codecs.key, sample.key)?, decode(&codecs.value, sample.value)?);
+    let key = decode(&codecs.key, sample.key)?;
+    let value = decode(&codecs.value, sample.value)?;
     Ok(Sample { key, value, ..sample })
 }
 
@@ -147,8 +150,8 @@ impl Builder<'_> {
 
     /// Returns what the user should know about the way in which a file is read.
     pub fn warning(&self, source: &Source) -> Option<String> {
-        let (name, sample) =
-            (&source.name, decoded_sample(&source.lines[0].bytes, self.codecs).ok()?);
+        let name = &source.name;
+        let sample = decoded_sample(&source.lines[0].bytes, self.codecs).ok()?;
         if self.format.input_records.is_none() {
             let text =
                 format!("{name} looks like the output of kcat -J; pass it to --input-records");
@@ -261,7 +264,8 @@ impl Builder<'_> {
             let copies = pattern.key_and_headers().filter(|it| **it == Template::literal(old));
             copies.for_each(|copy| *copy = token.clone());
         }
-        let (start, end) = (parse(&text[..replaced.start])?, parse(&text[replaced.end..])?);
+        let start = parse(&text[..replaced.start])?;
+        let end = parse(&text[replaced.end..])?;
         let parts = [start, Template::literal(before), token, Template::literal(after), end];
         pattern.value = Some(Template::concat(parts));
         Ok(pattern)

@@ -97,7 +97,8 @@ fn read_lines(
 ) -> Result<Vec<Line>, InputError> {
     let mut lines = Vec::new();
     let mut bytes = Vec::new();
-    let (mut number, mut blank) = (0, 0);
+    let mut number = 0;
+    let mut blank = 0;
     while Some(lines.len()) != count {
         bytes.clear();
         number += 1;

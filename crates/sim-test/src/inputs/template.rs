@@ -161,7 +161,8 @@ impl Template {
 
     /// Parses a template. `topics` are the input topics.
     pub fn parse(text: &str, topics: &[TopicName]) -> Result<Template, InputError> {
-        let (mut parts, mut copied) = (Vec::new(), 0);
+        let mut parts = Vec::new();
+        let mut copied = 0;
         for span in braced(text) {
             let part = parse_part(&text[span.start + 1..span.end - 1], topics);
             let part = part.map_err(|error| InputError::from(error).at(&text[span.clone()]))?;

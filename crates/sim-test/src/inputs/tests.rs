@@ -18,7 +18,8 @@ fn command(text: &str) -> Spec {
 }
 
 fn found(inputs: &Inputs, value: &[u8], headers: &[u8]) -> Vec<usize> {
-    let (offset, timestamp) = (Offset(0), Timestamp(0));
+    let offset = Offset(0);
+    let timestamp = Timestamp(0);
     let record = RecordView { offset, timestamp, key: None, value: Some(value), headers };
     let decoder = Decoder { inputs, registry: &|bytes| inputs.registry.decode(bytes) };
     decoder.tokens("invoices", &record).into_iter().collect()

@@ -172,7 +172,9 @@ impl Process {
         let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
         // proc(5) counts the fields from 1, and the first two end with the parenthesis.
         let field = |number: usize| fields.get(number - 3).copied();
-        let (state, group, threads) = (field(3)?, field(5)?, field(20)?);
+        let state = field(3)?;
+        let group = field(5)?;
+        let threads = field(20)?;
         // The main thread is a zombie if it exits before the others.
         if matches!(state, "Z" | "X") && matches!(threads, "0" | "1") {
             return None;

@@ -113,7 +113,8 @@ impl Parameters {
     /// Writes the files of `--template` to `{dir}`.
     pub fn render_templates(&self, test: &Test) -> Result<(), ProcessError> {
         for template in &test.templates {
-            let (draft, path) = (self.temporary.join("draft"), self.directory.join(&template.name));
+            let draft = self.temporary.join("draft");
+            let path = self.directory.join(&template.name);
             replace_file(&path, &draft, self.fill(&template.text).as_bytes())?;
         }
         Ok(())

@@ -157,7 +157,8 @@ impl Workspace {
         test: &Test,
         parameters: Option<&Parameters>,
     ) -> Result<Group<'_>, ProcessError> {
-        let (words, directory) = (&[command.to_owned()], &test.directory);
+        let words = &[command.to_owned()];
+        let directory = &test.directory;
         self.start(&Launch { words, is_script: true, captures: true, directory, parameters }, test)
     }
 

@@ -69,7 +69,8 @@ pub fn is_script(words: &[String], directory: &Path) -> bool {
 pub fn characters(text: &str, is_script: bool) -> Vec<Character> {
     let mut all: Vec<Character> = Vec::new();
     let mut nested: Vec<Nested> = Vec::new();
-    let (mut quote, mut is_comment) = (Quote::None, false);
+    let mut quote = Quote::None;
+    let mut is_comment = false;
     let mut chars = text.char_indices().peekable();
     while let Some((start, mut value)) = chars.next() {
         let mut role = Role::Literal;
@@ -104,7 +105,8 @@ pub fn characters(text: &str, is_script: bool) -> Vec<Character> {
             (Quote::Double, '(') if !follows(Role::Expansion) || all.is_empty() => {}
             (_, '(' | '`') => {
                 nested.push(Nested { end: if value == '(' { ')' } else { '`' }, outer: quote });
-                (quote, role) = (Quote::None, Role::Separator);
+                quote = Quote::None;
+                role = Role::Separator;
             }
             (Quote::None, ' ' | '\t' | '\n' | ';' | '&' | '|' | '<' | '>' | ')') => {
                 role = Role::Separator;

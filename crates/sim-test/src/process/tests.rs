@@ -119,7 +119,8 @@ fn a_signal_reaches_a_daemon_and_no_other_process() {
 #[test]
 #[cfg(target_os = "linux")]
 fn the_activity_of_descendants_is_visible() {
-    let (fixture, outside) = (Fixture::new(), Fixture::new());
+    let fixture = Fixture::new();
+    let outside = Fixture::new();
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let directory = outside.workspace.directory.canonicalize().unwrap();

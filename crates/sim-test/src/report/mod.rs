@@ -152,7 +152,8 @@ impl Outcome {
     ) -> Outcome {
         let note = |fact: &Fact| Note { at: fact.at, process: "".into(), message: fact.line() };
         self.steps = facts.iter().map(note).collect();
-        (self.facts, self.log) = (facts, trial.log.clone());
+        self.facts = facts;
+        self.log = trial.log.clone();
         self.replay = Some(test.replay_file(faults, trial.history.schedule));
         self.shows_trial = self.verdict != Verdict::Held;
         self
@@ -208,7 +209,8 @@ impl Outcome {
             );
             outcome.rows.push(("waited", text));
         }
-        (outcome.trial_rows, outcome.finding) = (outcome.rows.len(), Some(finding.clone()));
+        outcome.trial_rows = outcome.rows.len();
+        outcome.finding = Some(finding.clone());
         outcome
     }
 
@@ -251,8 +253,8 @@ impl Outcome {
         if let Some(example) = coverage.stalled.as_ref().filter(|_| shows_stall)
             && let End::Stalled(reason) = &example.trial.end
         {
-            let (trials, faults) =
-                (counted(coverage.stalled_trials, "trial"), describe_all(example.faults()));
+            let trials = counted(coverage.stalled_trials, "trial");
+            let faults = describe_all(example.faults());
             notes.push(note(
                 "stalled",
                 format!("{trials} without a result; after {faults}, {reason}"),
@@ -260,8 +262,8 @@ impl Outcome {
             ));
         }
         if let Some(example) = &coverage.restarted {
-            let (times, faults) =
-                (counted(coverage.restarts, "fault"), describe_all(example.faults()));
+            let times = counted(coverage.restarts, "fault");
+            let faults = describe_all(example.faults());
             let summary =
                 format!("the application needed a restart after {times}, first after {faults}");
             notes.push(note("hung", summary, example));
@@ -336,7 +338,8 @@ impl Outcome {
         rows.extend(log.map(|path| ("log", path.into())));
         self.trial_rows += rows.len();
         self.rows.splice(self.advice_rows..self.advice_rows, rows);
-        (self.replay_path, self.log_path) = (Some(replay.into()), log.map(Into::into));
+        self.replay_path = Some(replay.into());
+        self.log_path = log.map(Into::into);
     }
 
     /// Returns the timeline and the application's output, in the order of their times.
@@ -453,7 +456,8 @@ fn object(value: Value) -> Map<String, Value> {
 
 fn totals(coverage: &Coverage, time: Duration) -> Map<String, Value> {
     let shares = rows::by_request(coverage).into_iter().map(|((process, request), share)| {
-        let (run, planned) = (share.covered, share.planned);
+        let run = share.covered;
+        let planned = share.planned;
         json!({ "process": process, "request": request, "run": run, "planned": planned })
     });
     let trials_with = Kind::ALL.map(|kind| {
@@ -465,7 +469,8 @@ fn totals(coverage: &Coverage, time: Duration) -> Map<String, Value> {
         .iter()
         .map(|(reason, count)| (reason.key().to_owned(), (*count).into()));
     let missed = coverage.planned().filter(|entry| !entry.status.is_covered()).map(|entry| {
-        let (case, reason) = (&entry.case, entry.status.detail());
+        let case = &entry.case;
+        let reason = entry.status.detail();
         json!({
             "faults": case.faults, "class": case.class(), "essential": case.is_essential,
             "why": reason,

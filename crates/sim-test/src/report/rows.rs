@@ -196,7 +196,8 @@ pub fn by_request(coverage: &Coverage) -> BTreeMap<(&str, &'static str), FaultCo
 
 /// Returns the rows that say what is normal and how much was tested.
 pub fn overview(test: &Test, results: &Results) -> Vec<Row> {
-    let (coverage, mut rows) = (&results.coverage, Vec::new());
+    let coverage = &results.coverage;
+    let mut rows = Vec::new();
     rows.extend(results.baseline.as_ref().map(|it| ("normal", describe_baseline(it))));
     rows.extend(super::writes::rows(results));
     rows.extend(super::network::rows(test, results));
@@ -285,7 +286,8 @@ pub fn caveats(coverage: &Coverage) -> Vec<Row> {
     }
     for (kind, seen) in coverage.occurrences.iter().filter(|(_, seen)| seen.faults > 0) {
         let unit = if *kind == Kind::Changed { "output" } else { "input" };
-        let (kind, max) = (kind.key(), counted(number(seen.max), unit));
+        let kind = kind.key();
+        let max = counted(number(seen.max), unit);
         let faults = counted(seen.faults, "fault");
         rows.push((
             "allowed",

@@ -88,7 +88,8 @@ fn is_silent(test: &Test, run: &Finished) -> bool {
 impl Search<'_> {
     fn try_inputs(&self, inputs: Inputs) -> Result<Attempt, SearchError> {
         let context = Context { inputs: &inputs, ..*self.context };
-        let (mut search, mut results) = (Search { context: &context, ..*self }, Results::default());
+        let mut search = Search { context: &context, ..*self };
+        let mut results = Results::default();
         let baseline = search.find_baseline(&mut results)?;
         Ok(Attempt { jobs: search.jobs, inputs, baseline, results })
     }

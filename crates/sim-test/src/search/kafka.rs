@@ -37,7 +37,8 @@ pub fn with_cluster(
         (console.progress)(&format!("{activity}{}", waiting.unwrap_or_default()));
     };
     let result = test(&kafka, &Console { progress: &progress, ..*console });
-    let (left, status) = (kafka.created(), lock(&kafka.status));
+    let left = kafka.created();
+    let status = lock(&kafka.status);
     if let Some(left) = left {
         let reason = status.cleanup_error.as_ref().map(|error| format!(" ({error})"));
         (console.line)(&format!(
@@ -56,7 +57,8 @@ pub fn with_cluster(
 /// Names the first fault of a replay that cannot be injected.
 pub fn impossible_fault(kafka: &Kafka, faults: &[Fault]) -> Option<Undecided> {
     faults.iter().find_map(|fault| {
-        let (name, reason) = (fault.action.name(), kafka.unsupported_reason(fault.action)?);
+        let name = fault.action.name();
+        let reason = kafka.unsupported_reason(fault.action)?;
         Some(Undecided::new(format!(
             "the fault {name} ({fault}) cannot be replayed on Kafka, because {reason}; search with \
              --skip {name} for another fault that shows the failure"

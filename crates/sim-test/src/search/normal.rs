@@ -150,7 +150,8 @@ impl Search<'_> {
     /// the real clock come first in the result.
     fn run_with_clocks(&self, clocks: &[ClockKind]) -> Result<Vec<Finished>, SearchError> {
         let monitor = self.monitor;
-        let (context, deadline) = (self.context, self.deadline);
+        let context = self.context;
+        let deadline = self.deadline;
         let latest_hint: Mutex<Option<Hint>> = Mutex::new(None);
         // When a run is so far behind the other that they must disturb each other.
         let too_late = Mutex::new(deadline);
@@ -164,7 +165,9 @@ impl Search<'_> {
             monitor.accept(run.map_err(|fatal| search_error(&context, fatal))?)
         };
         let work = Repetition::new(clocks.len(), &should_stop, &trial);
-        let (mut runs, printed, started_at) = (Vec::new(), Mutex::new(Vec::new()), Instant::now());
+        let mut runs = Vec::new();
+        let printed = Mutex::new(Vec::new());
+        let started_at = Instant::now();
         let mut keep = |run: Finished| {
             let is_mixed = clocks.first() != clocks.last();
             let has_failed = lacks_server(&run)
@@ -313,7 +316,8 @@ impl Search<'_> {
         &mut self,
         results: &mut Results,
     ) -> Result<Option<Baseline>, SearchError> {
-        let (mut runs, mut can_coexist) = (self.run_twice()?, true);
+        let mut runs = self.run_twice()?;
+        let mut can_coexist = true;
         let files: Vec<PathBuf> =
             runs.iter().flat_map(|it| it.observations.files.clone()).collect();
         if let ([one, other], 2..) = (&runs[..], self.jobs.min) {

@@ -152,7 +152,8 @@ pub fn run<W: Work>(
     let (sender, finished) = mpsc::channel();
     let mut running = Running::default();
     let mut result = Ok(());
-    let (mut sampled, mut sample) = (Instant::now(), cpu_times());
+    let mut sampled = Instant::now();
+    let mut sample = cpu_times();
     std::thread::scope(|scope| {
         loop {
             let mut target = jobs.min;

@@ -185,7 +185,8 @@ enum ResponseError {
 }
 
 fn read_head(from: &mut impl Read) -> Result<Response, ResponseError> {
-    let (mut bytes, mut chunk) = (Vec::new(), [0; 4_096]);
+    let mut bytes = Vec::new();
+    let mut chunk = [0; 4_096];
     loop {
         match ResponseHead::parse(&bytes) {
             Ok(Some(ResponseHead { status: status @ 200.., headers, length, .. })) => {

@@ -100,7 +100,8 @@ pub fn read_templates(
     for given in &spec.template {
         let TemplateArgument { target, file } = TemplateArgument::parse(given, directory);
         let target = target.map(relative_path).transpose()?;
-        let (path, mut bytes) = (directory.join(file), Vec::new());
+        let path = directory.join(file);
+        let mut bytes = Vec::new();
         let size = File::open(&path)
             .and_then(|it| it.take(MAX_TEMPLATE + 1).read_to_end(&mut bytes))
             .map_err(|error| SpecError::UnreadableTemplate { file: file.into(), source: error })?;

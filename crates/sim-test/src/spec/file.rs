@@ -129,7 +129,8 @@ fn without_test(text: &str, root: &DeTable<'_>) -> String {
         add_spans(text, test, &mut spans);
     }
     let mut scenario = String::new();
-    let (mut start, mut is_test) = (0, false);
+    let mut start = 0;
+    let mut is_test = false;
     for line in text.split_inclusive('\n') {
         let end = start + line.len();
         // A comment belongs to the table before it. It may be an old command with a password.

@@ -98,7 +98,8 @@ impl Spec {
 
     /// Returns the options for an input topic.
     pub(crate) fn format_of_input(&self, topic: &str) -> Format {
-        let (specific, common) = (self.format_of(topic), self.common_format());
+        let specific = self.format_of(topic);
+        let common = self.common_format();
         let values = if specific.value_options() > 0 { specific.clone() } else { common.clone() };
         Format {
             key: specific.key.or(common.key),

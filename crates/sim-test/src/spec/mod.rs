@@ -157,8 +157,10 @@ impl Spec {
     fn over(mut self, path: &Path, mut file: Spec) -> Result<Spec, SpecError> {
         self.make_paths_absolute();
         if self.common_format().value_options() > 0 {
-            (file.value, file.input_command) = (None, None);
-            (file.input_file, file.input_records) = (None, None);
+            file.value = None;
+            file.input_command = None;
+            file.input_file = None;
+            file.input_records = None;
         }
         if file.postgres.is_some() {
             self.postgres.take_if(|given| given.is_empty());
@@ -188,8 +190,8 @@ impl Spec {
             (true, false) => {}
         }
         for process in &mut all {
-            let (name, count) =
-                (&process.name, *process.instances.get_or_insert(instances.unwrap_or(1)));
+            let name = &process.name;
+            let count = *process.instances.get_or_insert(instances.unwrap_or(1));
             if !is_name(name) || self.process.iter().filter(|it| it.name == *name).count() > 1 {
                 return Err(SpecError::ProcessName { name: name.into() });
             } else if process.command.first().is_none_or(|it| it.trim().is_empty()) {
@@ -319,7 +321,9 @@ impl Test {
     ) -> Result<Test, SpecError> {
         let mut setup =
             Setup { text: "# The application keeps its claims.\n".into(), ..Setup::default() };
-        let (mut runs_here, mut changed, mut scenario) = (false, None, setup.text.clone());
+        let mut runs_here = false;
+        let mut changed = None;
+        let mut scenario = setup.text.clone();
         if let Some(path) = path {
             let text = read_scenario(path)?;
             let file = file::parse(path, &text)?;
@@ -330,12 +334,15 @@ impl Test {
                 return Err(SpecError::NoTestTable { path: path.into() });
             }
             options.add(file.options);
-            (setup.file, setup.text) = (path.display().to_string(), file.cluster);
-            (changed, scenario) = (file.changed, file.scenario);
+            setup.file = path.display().to_string();
+            setup.text = file.cluster;
+            changed = file.changed;
+            scenario = file.scenario;
         }
         // In a private network, every port leads to the cluster.
         spec.port.take_if(|_| options.isolate);
-        let (processes, claimed) = (spec.processes()?, claims::options(&spec)?);
+        let processes = spec.processes()?;
+        let claimed = claims::options(&spec)?;
         stores::check(&spec, &options)?;
         environment::check_variables(&spec, &options)?;
         // The faults of a replay file also apply to another command.

@@ -6,7 +6,8 @@ use crate::process::Workspace;
 
 /// Returns the options of the smallest valid test.
 pub fn spec() -> Spec {
-    let (input, output) = (vec!["orders".into()], vec!["invoices".into()]);
+    let input = vec!["orders".into()];
+    let output = vec!["invoices".into()];
     Spec { command: vec!["true".into()], input, output, ..Spec::default() }
 }
 

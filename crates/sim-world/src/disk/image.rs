@@ -61,7 +61,8 @@ impl Disk {
         let mut draws = VecDeque::from_iter((saves > 1).then(|| digit(saves)));
         for log in logs() {
             let digit = digit(OUTCOMES * log.unflushed() + 1);
-            let (kept, outcome) = (digit / OUTCOMES, digit % OUTCOMES);
+            let kept = digit / OUTCOMES;
+            let outcome = digit % OUTCOMES;
             let tears = outcome > 0 && log.is_append(kept);
             draws.extend([kept, u64::from(!tears)]);
             if tears {
@@ -88,7 +89,9 @@ mod tests {
 
     #[test]
     fn a_crash_undoes_a_trim_unless_earlier_saves_succeeded() {
-        let (now, faults, log) = (Instant::ZERO, DiskFaults::default(), LogId(1));
+        let now = Instant::ZERO;
+        let faults = DiskFaults::default();
+        let log = LogId(1);
         let file = FileKey::Producers(log);
         for (ends, fails, batches) in [(true, false, 0), (false, false, 1), (true, true, 1)] {
             let mut disk = Disk::default();
@@ -110,7 +113,9 @@ mod tests {
 
     #[test]
     fn the_images_cover_every_crash_outcome() {
-        let (mut disk, now, faults) = (Disk::default(), Instant::ZERO, DiskFaults::default());
+        let mut disk = Disk::default();
+        let now = Instant::ZERO;
+        let faults = DiskFaults::default();
         let logs = [LogId(1), LogId(2)];
         for (log, batches) in logs.into_iter().zip([3, 1]) {
             disk.create(log, Arc::new(LogName::Metadata));

@@ -339,7 +339,8 @@ mod tests {
 
     #[test]
     fn keep_nothing_goes_back_to_the_flush_and_keep_all_loses_nothing() {
-        let (mut nothing, mut all) = (log(), log());
+        let mut nothing = log();
+        let mut all = log();
         written(&mut nothing);
         written(&mut all);
         let mut rng = Rng::from_number(1);

@@ -155,7 +155,8 @@ pub(super) fn client(_: &mut Peer, input: &Input, out: &mut Effects) {
             out.push(Effect::Connect { conn: ConnId(CONN.0 + 1), to: endpoint("server") });
         }
         Input::Call { call: SEND_ON_NEW, .. } => {
-            let (conn, correlation) = (ConnId(CONN.0 + 1), CorrelationId(0));
+            let conn = ConnId(CONN.0 + 1);
+            let correlation = CorrelationId(0);
             out.push(Effect::Send { conn, correlation, request: numbered(1_000) });
         }
         Input::Call { call: PRODUCE, .. } => {

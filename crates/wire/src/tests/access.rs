@@ -77,7 +77,8 @@ pub const REQUESTS: &[Sample<Request>] =
     &[(rules, 1), (create, 1), (delete, 1), (users, 0), (passwords, 0)];
 
 fn describe_acls_response(_version: i16) -> Response {
-    let (error, message) = (ErrorCode::None, None);
+    let error = ErrorCode::None;
+    let message = None;
     let acls = vec![
         acl("orders", Operation::Read),
         acl("orders", Operation::Write),
@@ -98,7 +99,8 @@ fn delete_acls_response(_version: i16) -> Response {
 
 fn describe_scram_response(_version: i16) -> Response {
     let credentials = vec![(Some(ScramMechanism::Sha256), 4096), (None, 1)];
-    let (error, message) = (ErrorCode::None, None);
+    let error = ErrorCode::None;
+    let message = None;
     let users = vec![DescribedUser { user: "ann".into(), error, message: None, credentials }];
     let response = DescribeUserScramCredentialsResponse { error, message, users };
     Response::DescribeUserScramCredentials(response)

@@ -69,7 +69,8 @@ fn sync_group_response(version: i16) -> Response {
 }
 
 fn classic_heartbeat(version: i16) -> Request {
-    let (group, member) = ("group".into(), "member".into());
+    let group = "group".into();
+    let member = "member".into();
     let instance = instance(version, 3);
     Request::Heartbeat(HeartbeatRequest { group, generation: 3, member, instance })
 }
@@ -179,7 +180,8 @@ fn offset_commit_response(_version: i16) -> Response {
 fn commit_in_transaction(version: i16) -> Request {
     let mut committer = committer(instance(version, 3));
     if version < 3 {
-        (committer.member, committer.generation) = ("".into(), -1);
+        committer.member = "".into();
+        committer.generation = -1;
     }
     let epoch = if version < 2 { LeaderEpoch::NONE } else { LeaderEpoch(2) };
     Request::TxnOffsetCommit(TxnOffsetCommitRequest {
@@ -331,8 +333,8 @@ fn offset_fetch_errors_use_the_field_that_the_version_has() {
             panic!("wrong API")
         };
         let group = &mut refused.groups[0];
-        (group.error, group.partitions[0].error) =
-            (ErrorCode::NotCoordinator, ErrorCode::NotCoordinator);
+        group.error = ErrorCode::NotCoordinator;
+        group.partitions[0].error = ErrorCode::NotCoordinator;
         let Response::OffsetFetch(read) = over_the_wire(version, &Response::OffsetFetch(refused))
         else {
             panic!("wrong API")
@@ -349,7 +351,8 @@ fn offset_fetch_errors_use_the_field_that_the_version_has() {
 
 #[test]
 fn old_versions_map_a_loading_coordinator_to_not_available() {
-    let (requested, loading) = (topic(0, 1), ErrorCode::CoordinatorLoadInProgress);
+    let requested = topic(0, 1);
+    let loading = ErrorCode::CoordinatorLoadInProgress;
     let partitions = vec![(requested, 1, loading)];
     let response = Response::TxnOffsetCommit(TxnOffsetCommitResponse { partitions });
     for version in 0..=5 {
@@ -363,7 +366,8 @@ fn old_versions_map_a_loading_coordinator_to_not_available() {
 
 #[test]
 fn old_versions_map_an_unknown_group_to_illegal_generation() {
-    let (requested, gone) = (topic(0, 1), ErrorCode::GroupIdNotFound);
+    let requested = topic(0, 1);
+    let gone = ErrorCode::GroupIdNotFound;
     let response =
         Response::OffsetCommit(OffsetCommitResponse { partitions: vec![(requested, 1, gone)] });
     for version in 2..=9 {
@@ -403,7 +407,8 @@ fn the_oldest_heartbeat_leaves_the_id_to_the_broker() {
         let Request::ConsumerGroupHeartbeat(mut heartbeat) = heartbeat_848(version) else {
             panic!()
         };
-        (heartbeat.member, heartbeat.member_epoch) = ("".into(), 0);
+        heartbeat.member = "".into();
+        heartbeat.member_epoch = 0;
         let versions = supports(68, version);
         let heartbeat = Request::ConsumerGroupHeartbeat(heartbeat);
         let (frame, _) =
@@ -423,7 +428,8 @@ fn a_rejected_heartbeat_has_an_error_message() {
     let Response::ConsumerGroupHeartbeat(mut response) = heartbeat_848_response(0) else {
         panic!()
     };
-    (response.error, response.message) = (ErrorCode::UnsupportedAssignor, None);
+    response.error = ErrorCode::UnsupportedAssignor;
+    response.message = None;
     let read = over_the_wire(0, &Response::ConsumerGroupHeartbeat(response));
     let Response::ConsumerGroupHeartbeat(read) = read else { panic!() };
     assert_eq!(read.message.as_deref(), Some("The assignors are uniform and range."));

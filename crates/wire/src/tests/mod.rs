@@ -85,7 +85,8 @@ fn requests() -> Vec<Encoded> {
             let versions = supports(row.key, version);
             let frame = encode_request(&versions, 9, "client", &request);
             let (frame, _) = frame.unwrap_or_else(|e| panic!("{:?} {version}: {e}", row.api));
-            let (whole, frame) = (version >= *whole_from, frame.slice(4..));
+            let whole = version >= *whole_from;
+            let frame = frame.slice(4..);
             all.push(Encoded { listener, row, version, request, whole, frame });
         }
     }
@@ -132,8 +133,8 @@ fn every_supported_response_version_round_trips() {
         let (response, whole_from) = sample.unwrap_or_else(|| panic!("{:?}", row.api));
         for version in row.from..=row.to {
             let context = format!("{:?} {version}", row.api);
-            let (response, head) =
-                (response(version), Head { version, correlation: 9, extras: Extras::default() });
+            let response = response(version);
+            let head = Head { version, correlation: 9, extras: Extras::default() };
             let bytes = encode_response(head, &response);
             let mut frame = bytes.unwrap_or_else(|e| panic!("{context}: {e}")).split_off(4);
             assert_eq!(correlation_id(&frame).expect("a header"), 9);
@@ -230,7 +231,8 @@ fn truncated_requests_are_rejected() {
     for encoded in requests() {
         for cut in 0..encoded.frame.len() {
             let read = encoded.read(encoded.frame.slice(..cut));
-            let (api, version) = (encoded.row.api, encoded.version);
+            let api = encoded.row.api;
+            let version = encoded.version;
             assert!(read.is_err(), "{api:?} {version} cut to {cut} bytes");
         }
     }

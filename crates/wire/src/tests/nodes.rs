@@ -19,17 +19,20 @@ fn replica(node: i32) -> ReplicaKey {
 }
 
 fn vote(_version: i16) -> Request {
-    let (candidate, voter) = (replica(1), replica(2));
+    let candidate = replica(1);
+    let voter = replica(2);
     Request::Vote(VoteRequest { epoch: EPOCH, candidate, voter, last: POINT, pre_vote: true })
 }
 
 fn begin(_version: i16) -> Request {
-    let (leader, voter) = (NodeId(1), replica(2));
+    let leader = NodeId(1);
+    let voter = replica(2);
     Request::BeginQuorumEpoch(BeginQuorumEpochRequest { epoch: EPOCH, leader, voter })
 }
 
 fn end(_version: i16) -> Request {
-    let (leader, preferred) = (NodeId(1), vec![replica(3), replica(2)]);
+    let leader = NodeId(1);
+    let preferred = vec![replica(3), replica(2)];
     Request::EndQuorumEpoch(EndQuorumEpochRequest { epoch: EPOCH, leader, preferred })
 }
 
@@ -82,7 +85,8 @@ fn heartbeat(_version: i16) -> Request {
 }
 
 fn allocate(_version: i16) -> Request {
-    let (node, epoch) = (NodeId(2), BrokerEpoch(9));
+    let node = NodeId(2);
+    let epoch = BrokerEpoch(9);
     Request::AllocateProducerIds(AllocateProducerIdsRequest { node, epoch })
 }
 
@@ -99,7 +103,8 @@ fn alter(_version: i16) -> Request {
         new_isr: vec![(NodeId(1), BrokerEpoch(9)), (NodeId(2), BrokerEpoch::NONE)],
         recovery: LeaderRecovery::Recovering,
     });
-    let (node, broker_epoch) = (NodeId(2), BrokerEpoch(9));
+    let node = NodeId(2);
+    let broker_epoch = BrokerEpoch(9);
     let partitions = partitions.into();
     Request::AlterPartition(AlterPartitionRequest { node, broker_epoch, partitions })
 }
@@ -172,8 +177,12 @@ fn broker_heartbeat_response(_version: i16) -> Response {
 }
 
 fn allocate_producer_ids_response(_version: i16) -> Response {
-    let (error, first) = (ErrorCode::None, ProducerId(1_000));
-    Response::AllocateProducerIds(AllocateProducerIdsResponse { error, first, count: 7 })
+    let first = ProducerId(1_000);
+    Response::AllocateProducerIds(AllocateProducerIdsResponse {
+        error: ErrorCode::None,
+        first,
+        count: 7,
+    })
 }
 
 fn alter_partition_response(_version: i16) -> Response {
@@ -186,8 +195,8 @@ fn alter_partition_response(_version: i16) -> Response {
         isr: vec![NodeId(1), NodeId(2)],
         recovery: LeaderRecovery::Recovered,
     });
-    let (error, partitions) = (ErrorCode::None, partitions.into());
-    Response::AlterPartition(AlterPartitionResponse { error, partitions })
+    let partitions = partitions.into();
+    Response::AlterPartition(AlterPartitionResponse { error: ErrorCode::None, partitions })
 }
 
 pub const RESPONSES: &[Sample<Response>] = &[
@@ -221,8 +230,13 @@ fn each_role_accepts_only_its_served_and_forwarded_apis() {
 #[test]
 fn an_empty_quorum_fetch_response_has_no_batches() {
     let Response::QuorumFetch(response) = quorum_fetch_response(18) else { panic!("wrong API") };
-    let (batches, diverging, snapshot) = (Vec::new(), None, None);
-    let empty = QuorumFetchResponse { batches, diverging, snapshot, leader: None, ..response };
+    let empty = QuorumFetchResponse {
+        batches: Vec::new(),
+        diverging: None,
+        snapshot: None,
+        leader: None,
+        ..response
+    };
     let empty = Response::QuorumFetch(empty);
     assert_eq!(over_the_wire(18, &empty), empty);
 }

@@ -96,8 +96,8 @@ fn create_topics(_version: i16) -> Request {
         assignments: vec![(0, vec![NodeId(1), NodeId(2)])],
         configs: vec![("a".into(), Some("b".into())), ("c".into(), None)],
     };
-    let (timeout, topics) = (SECOND, vec![topic]);
-    Request::CreateTopics(CreateTopicsRequest { timeout, validate_only: true, topics })
+    let topics = vec![topic];
+    Request::CreateTopics(CreateTopicsRequest { timeout: SECOND, validate_only: true, topics })
 }
 
 fn delete_topics(version: i16) -> Request {
@@ -126,15 +126,18 @@ fn epoch_ends(_version: i16) -> Request {
         current_leader_epoch: LeaderEpoch(3),
         leader_epoch: LeaderEpoch(2),
     };
-    let (replica, partitions) = (None, vec![partition]);
-    Request::OffsetForLeaderEpoch(OffsetForLeaderEpochRequest { replica, partitions })
+    let partitions = vec![partition];
+    Request::OffsetForLeaderEpoch(OffsetForLeaderEpochRequest { replica: None, partitions })
 }
 
 fn create_partitions(_version: i16) -> Request {
     let assignments = Some(vec![vec![NodeId(1)], vec![NodeId(2)]]);
     let topics = vec![CreatePartitionsTopic { name: "orders".into(), count: 4, assignments }];
-    let (timeout, validate_only) = (SECOND, true);
-    Request::CreatePartitions(CreatePartitionsRequest { timeout, validate_only, topics })
+    Request::CreatePartitions(CreatePartitionsRequest {
+        timeout: SECOND,
+        validate_only: true,
+        topics,
+    })
 }
 
 fn describe_configs(_version: i16) -> Request {

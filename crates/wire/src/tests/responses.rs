@@ -70,7 +70,8 @@ fn list_offsets_response(version: i16) -> Response {
 }
 
 fn metadata_response(_version: i16) -> Response {
-    let (node, replicas) = (NodeId(2), [NodeId(2)]);
+    let node = NodeId(2);
+    let replicas = [NodeId(2)];
     let endpoint = Endpoint { host: "h".into(), port: 9092 };
     let partition = PartitionInfo {
         error: ErrorCode::None,
@@ -81,7 +82,8 @@ fn metadata_response(_version: i16) -> Response {
         isr: replicas.into(),
         offline: Vec::new(),
     };
-    let (id, name) = (Uuid([7; 4]), Some("orders".into()));
+    let id = Uuid([7; 4]);
+    let name = Some("orders".into());
     Response::Metadata(MetadataResponse {
         cluster_id: "c".into(),
         controller: node,
@@ -91,13 +93,15 @@ fn metadata_response(_version: i16) -> Response {
 }
 
 fn init_producer_id_response(_version: i16) -> Response {
-    let (producer_id, producer_epoch) = (ProducerId(4), ProducerEpoch(1));
+    let producer_id = ProducerId(4);
+    let producer_epoch = ProducerEpoch(1);
     let error = ErrorCode::None;
     Response::InitProducerId(InitProducerIdResponse { error, producer_id, producer_epoch })
 }
 
 fn create_topics_response(_version: i16) -> Response {
-    let (name, value) = ("retention.ms".into(), "5".into());
+    let name = "retention.ms".into();
+    let value = "5".into();
     let topic = CreatedTopic {
         name: "orders".into(),
         id: Uuid([7; 4]),
@@ -160,7 +164,8 @@ fn find_coordinator_response(version: i16) -> Response {
 }
 
 fn describe_configs_response(_version: i16) -> Response {
-    let (name, value) = ("retention.ms".into(), "5".into());
+    let name = "retention.ms".into();
+    let value = "5".into();
     let detail = ConfigDetail { read_only: true, ..ConfigDetail::default() };
     let resource = DescribedConfigs {
         resource: ConfigResource::Broker(Some(NodeId(2))),
@@ -178,7 +183,8 @@ fn incremental_alter_configs_response(_version: i16) -> Response {
 }
 
 fn describe_cluster_response(_version: i16) -> Response {
-    let (node, endpoint) = (NodeId(2), Endpoint { host: "h".into(), port: 9092 });
+    let node = NodeId(2);
+    let endpoint = Endpoint { host: "h".into(), port: 9092 };
     Response::DescribeCluster(DescribeClusterResponse {
         error: ErrorCode::None,
         cluster_id: "c".into(),

@@ -114,8 +114,11 @@ fn list_partition_reassignments_response(_version: i16) -> Response {
         adding: vec![NodeId(2)],
         removing: vec![NodeId(1)],
     };
-    let (error, partitions) = (ErrorCode::None, vec![moving]);
-    Response::ListPartitionReassignments(ListReassignmentsResponse { error, partitions })
+    let partitions = vec![moving];
+    Response::ListPartitionReassignments(ListReassignmentsResponse {
+        error: ErrorCode::None,
+        partitions,
+    })
 }
 
 fn describe_client_quotas_response(_version: i16) -> Response {
@@ -133,7 +136,8 @@ fn alter_client_quotas_response(_version: i16) -> Response {
 }
 
 fn describe_quorum_response(_version: i16) -> Response {
-    let (node, directory) = (NodeId(7), Uuid([7; 4]));
+    let node = NodeId(7);
+    let directory = Uuid([7; 4]);
     let replica = QuorumReplica {
         key: ReplicaKey { node, directory },
         end: Offset(5),
@@ -182,7 +186,8 @@ fn describe_topic_partitions_response(_version: i16) -> Response {
         id: Uuid([7; 4]),
         partitions: vec![partition],
     };
-    let (topics, next) = (vec![topic], Some(("stock".into(), 0)));
+    let topics = vec![topic];
+    let next = Some(("stock".into(), 0));
     Response::DescribeTopicPartitions(DescribeTopicPartitionsResponse { topics, next })
 }
 

@@ -127,8 +127,12 @@ fn list(version: i16) -> Request {
 
 fn list_transactions_response(_version: i16) -> Response {
     let transactions = vec![("id".into(), ID, "Ongoing".into())];
-    let (error, unknown_states) = (ErrorCode::None, vec!["Asleep".into()]);
-    Response::ListTransactions(ListTransactionsResponse { error, unknown_states, transactions })
+    let unknown_states = vec!["Asleep".into()];
+    Response::ListTransactions(ListTransactionsResponse {
+        error: ErrorCode::None,
+        unknown_states,
+        transactions,
+    })
 }
 
 pub const REQUESTS: &[Sample<Request>] = &[
@@ -155,7 +159,8 @@ fn old_versions_map_producer_fenced_to_invalid_epoch() {
     let error = ErrorCode::ProducerFenced;
     let partitions = vec![("orders".into(), 1, error)];
     let transactions = vec![("".into(), partitions)];
-    let (producer_id, producer_epoch) = (ProducerId::NONE, ProducerEpoch::NONE);
+    let producer_id = ProducerId::NONE;
+    let producer_epoch = ProducerEpoch::NONE;
     let partitions_added = AddPartitionsToTxnResponse { error: ErrorCode::None, transactions };
     let init_response = InitProducerIdResponse { error, producer_id, producer_epoch };
     let ended = EndTxnResponse { error, producer_id, producer_epoch };

@@ -99,7 +99,8 @@ impl ServiceHost {
         let mut server = tokio::spawn(server.into_future());
         print(format!("{}: http://{}\n", self.name, self.listen));
         let mut control = ControlInput::listen()?;
-        let (mut stop, mut close_call) = (Some(stop), None);
+        let mut stop = Some(stop);
+        let mut close_call = None;
         let deadline = tokio::time::sleep(Duration::MAX);
         tokio::pin!(deadline);
         loop {

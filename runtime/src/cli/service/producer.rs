@@ -154,7 +154,8 @@ async fn produce(
     };
     // Send all records before waiting, so that they can be batched.
     let sent: Vec<_> = records.into_iter().map(|record| send(record, &sender)).collect();
-    let (mut status, mut results) = (StatusCode::OK, Vec::new());
+    let mut status = StatusCode::OK;
+    let mut results = Vec::new();
     for (topic, outcome) in sent {
         let outcome = outcome.await.unwrap_or(Outcome::Unknown(ErrorCode::RequestTimedOut));
         let (of_record, reply) = describe(&topic, &outcome);

@@ -134,7 +134,8 @@ fn described(
     let mut offsets = Vec::new();
     for partition in partitions {
         let member = group.members.iter().find(|member| member.partitions.contains(partition));
-        let (committed, end) = (committed.get(partition), ends.get(partition));
+        let committed = committed.get(partition);
+        let end = ends.get(partition);
         let lag = committed.zip(end).map(|(committed, end)| end - committed);
         table.add([
             partition.0.to_string(),
@@ -159,7 +160,9 @@ fn described(
     for member in &group.members {
         if member.partitions.is_empty() {
             let none = || NONE.to_owned();
-            let (id, client, host) = (&member.id, &member.client, &member.host);
+            let id = &member.id;
+            let client = &member.client;
+            let host = &member.host;
             let [id, client, host] = [id, client, host].map(Clone::clone);
             table.add([none(), none(), none(), none(), none(), id, client, host]);
         }

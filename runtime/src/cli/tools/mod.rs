@@ -104,7 +104,8 @@ impl Admin {
             if error != ErrorCode::RequestTimedOut {
                 return Err(AdminError::Kafka { subject: self.bootstrap.clone(), code: error });
             }
-            let (bootstrap, waited) = (&self.bootstrap, self.timeout.as_secs());
+            let bootstrap = &self.bootstrap;
+            let waited = self.timeout.as_secs();
             let uncertain = if uncertain { "; the change may still have been applied" } else { "" };
             return Err(AdminError::Timeout {
                 bootstrap: bootstrap.to_string(),

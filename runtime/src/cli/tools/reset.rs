@@ -145,7 +145,8 @@ async fn selected(
         let all = || existing.iter().map(|partition| partition.partition).collect();
         for index in part.partitions.clone().unwrap_or_else(all) {
             if !existing.iter().any(|partition| partition.partition == index) {
-                let (topic, count) = (&part.topic, existing.len());
+                let topic = &part.topic;
+                let count = existing.len();
                 return Err(AdminError::UnknownPartition {
                     topic: topic.to_string(),
                     index,

@@ -98,12 +98,13 @@ pub async fn topic(args: TopicArgs) -> Result<(), Error> {
                 configs: configs.clone(),
             };
             let topics = names.into_iter().map(topic).collect();
-            let (timeout, validate_only) = (admin.timeout, false);
-            let request = CreateTopicsRequest { timeout, validate_only, topics };
+            let timeout = admin.timeout;
+            let request = CreateTopicsRequest { timeout, validate_only: false, topics };
             let response = request!(admin, CreateTopics(request));
             let mut report = Report::new("topics");
             for topic in response.topics {
-                let (partitions, replicas) = (topic.num_partitions, topic.replication_factor);
+                let partitions = topic.num_partitions;
+                let replicas = topic.replication_factor;
                 let done =
                     format!("created, partitions: {partitions}, replication factor: {replicas}");
                 report.add(&topic.name, topic.error, topic.message.as_deref(), &done);
@@ -164,7 +165,8 @@ async fn list(admin: &mut Admin, server: &Server) -> Result<(), AdminError> {
     let mut documents = Vec::new();
     for topic in &topics {
         let name = topic.name.clone().unwrap_or_default();
-        let (partitions, replicas) = (topic.partitions.len(), replicas(topic));
+        let partitions = topic.partitions.len();
+        let replicas = replicas(topic);
         table.add([name.to_string(), partitions.to_string(), replicas.to_string()]);
         documents.push(json!({
             "name": &*name,
@@ -285,8 +287,9 @@ async fn alter(
             count,
             assignments: None,
         };
-        let (timeout, validate_only, topics) = (admin.timeout, false, names.map(more).collect());
-        let request = CreatePartitionsRequest { timeout, validate_only, topics };
+        let timeout = admin.timeout;
+        let topics = names.map(more).collect();
+        let request = CreatePartitionsRequest { timeout, validate_only: false, topics };
         for (name, error, message) in request!(admin, CreatePartitions(request)).topics {
             let done = format!("partitions: {count}");
             report.add(&name, error, message.as_deref(), &done);

@@ -90,8 +90,12 @@ async fn ids(
     admin: &mut Admin,
     producer_ids: Vec<ProducerId>,
 ) -> Result<BTreeMap<String, (ProducerId, String)>, AdminError> {
-    let (states, longer_than, pattern) = (Vec::new(), None, None);
-    let request = ListTransactionsRequest { states, producer_ids, longer_than, pattern };
+    let request = ListTransactionsRequest {
+        states: Vec::new(),
+        producer_ids,
+        longer_than: None,
+        pattern: None,
+    };
     let response = request!(admin, ListTransactions(request));
     // An ID can be listed twice while its coordinator moves.
     let ids = response.transactions.iter();

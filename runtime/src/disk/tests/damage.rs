@@ -87,7 +87,9 @@ fn a_new_log_does_not_inherit_the_checkpoints_of_its_name() {
 #[test]
 fn format_1_is_migrated_with_its_checkpoints() {
     let bench = stopped(true);
-    let (before, root, log) = (start(&bench), &bench.directory.0, bench.directory.log());
+    let before = start(&bench);
+    let root = &bench.directory.0;
+    let log = bench.directory.log();
     let names = ["leader-epochs", "producers", "log-start"];
     for (name, file) in names.into_iter().zip(FileKey::of_log(LOG)) {
         fs::write(log.join(name), before.file(file).unwrap()).unwrap();
@@ -121,13 +123,15 @@ fn a_flush_syncs_the_directory_if_it_covers_a_new_segment() {
 
 #[test]
 fn every_legal_name_can_be_created_recovered_and_removed() {
-    let (long, id) = ("t".repeat(249), Uuid([1; 4]));
+    let long = "t".repeat(249);
+    let id = Uuid([1; 4]);
     for (topic, partition) in
         [(&*long, 0), (&long, i32::MAX), ("__cluster_metadata", 0), ("a-delete", 1)]
     {
         let name =
             LogName::Partition { topic: topic.into(), id: PartitionId { topic: id, partition } };
-        let (directory, (mailbox, _inbox)) = (Directory::new(), mpsc::unbounded_channel());
+        let directory = Directory::new();
+        let (mailbox, _inbox) = mpsc::unbounded_channel();
         let mut files = Files::open(&directory.0).unwrap();
         files.recover(&mailbox).unwrap();
         for (log, name) in [(LogId(0), LogName::Metadata), (LOG, name.clone())] {

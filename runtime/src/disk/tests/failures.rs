@@ -464,7 +464,8 @@ fn disk_faults_behave_the_same_in_files_and_in_the_simulator() {
     for case in CASES {
         let observed = Arc::default();
         case.check(Simulated::new(&observed), case.simulated, &observed);
-        let (observed, directory) = (Arc::default(), Directory::new());
+        let observed = Arc::default();
+        let directory = Directory::new();
         let in_files = || {
             if let Err(reason) = case.location.enter(&directory) {
                 // Write directly to stderr, because the test harness captures `eprintln!`.
@@ -485,12 +486,14 @@ fn read_and_delete_errors_are_reported_as_disk_failures() {
     let directory = Directory::new();
     let (mailbox, mut inbox) = mpsc::unbounded_channel();
     let mut files = Files::open(&directory.0).unwrap();
-    let (disk_state, mut out) = (files.recover(&mailbox).unwrap(), Effects::new());
+    let disk_state = files.recover(&mailbox).unwrap();
+    let mut out = Effects::new();
     let mut process_under_test: LogProcess =
         world::Node::start(&Arc::default(), [0; 32], now(), disk_state, &mut out);
     process_under_test.append(now(), 1, &mut out);
     out.drain().for_each(|effect| assert_eq!(files.execute(effect).unwrap_or_default(), None));
-    let (from, to) = (Offset::ZERO, process_under_test.log.end_offset());
+    let from = Offset::ZERO;
+    let to = process_under_test.log.end_offset();
     let range =
         LogRange { log: LOG, from, to, bytes: process_under_test.log.size().try_into().unwrap() };
     assert_eq!(files.read(range).len(), 1);
@@ -512,7 +515,8 @@ fn read_and_delete_errors_are_reported_as_disk_failures() {
 /// On a full disk, creating a file can succeed although writing to it fails.
 #[test]
 fn a_partly_created_log_directory_is_reused() {
-    let (observed, directory) = (Arc::default(), Directory::new());
+    let observed = Arc::default();
+    let directory = Directory::new();
     let log = directory.0.join("orders-0");
     fs::create_dir_all(&log).unwrap();
     fs::File::create(log.join("partition.metadata")).unwrap();

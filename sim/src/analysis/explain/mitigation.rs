@@ -44,8 +44,8 @@ impl Mitigation<'_> {
     /// Searches for a fix with which no run is violated. If there is none and several claims are
     /// violated, searches for a fix for each claim.
     pub fn rows(&self) -> Vec<Row> {
-        let (budget, bar) =
-            (Budget::of(self.budget), bar(0, "{spinner} {pos} runs: testing fixes"));
+        let budget = Budget::of(self.budget);
+        let bar = bar(0, "{spinner} {pos} runs: testing fixes");
         let is_canceled = || {
             bar.inc(1);
             is_interrupted() || budget.is_spent()
@@ -97,7 +97,8 @@ impl Mitigation<'_> {
         let Some(passed) = search.find() else {
             return (not_found(&mut search, report, self.lists_rejected), false);
         };
-        let (Passed { fix, seeds, timings }, stopped) = (&passed, stopped(&search));
+        let Passed { fix, seeds, timings } = &passed;
+        let stopped = stopped(&search);
         let tested = evidence(&passed) + &stopped;
         let failures = seeds.without + timings.map_or(0, |it| it.without);
         if failures < MIN_FAILURES && seeds.without < seeds.runs {

@@ -100,11 +100,15 @@ pub fn violations(report: &Report, with_cause: bool) -> Vec<Row> {
 /// Fails if the recorded scenario cannot be parsed.
 pub fn explain(whole: &Recording, options: &Options) -> Result<Explained, crate::scenario::Error> {
     let (original, size) = shrink::measure(whole);
-    let (failure, mut details) = (Failure::of(&original), Vec::<Row>::new());
+    let failure = Failure::of(&original);
+    let mut details = Vec::<Row>::new();
     let mut heading =
         format!("{} seed {}: {}", original.scenario, original.seed, original.verdict.name());
-    let (effort, mut script) = (&options.effort, None);
-    let (mut report, mut recording, mut shrunk) = (original.clone(), whole.clone(), None);
+    let effort = &options.effort;
+    let mut script = None;
+    let mut report = original.clone();
+    let mut recording = whole.clone();
+    let mut shrunk = None;
     if let Some(failure) = failure.as_ref().filter(|_| options.shrinks) {
         let small = shrink::smallest(whole, failure, effort)?;
         let limit = if is_interrupted() { "Ctrl-C" } else { options.budget_option };
@@ -143,7 +147,8 @@ pub fn explain(whole: &Recording, options: &Options) -> Result<Explained, crate:
         lists_rejected: rule.is_none(),
     });
     let mitigation = failure.as_ref().and(search).map(|it| it.rows()).unwrap_or_default();
-    let (timeline, curve) = (Vec::new(), None);
+    let timeline = Vec::new();
+    let curve = None;
     let mut explained = Explained {
         run,
         report,
@@ -164,7 +169,8 @@ pub fn explain(whole: &Recording, options: &Options) -> Result<Explained, crate:
     explained.timeline = ended.story(finding, &needed.collect::<Vec<usize>>(), available);
     if let Some((finding, (_, budget))) = finding.zip(options.fixes.as_ref()) {
         let bar = bar(0, "{bar:40} {pos} of {len} branches");
-        let (run, budget) = (explained.run.clone(), Budget::of(*budget));
+        let run = explained.run.clone();
+        let budget = Budget::of(*budget);
         explained.curve =
             Curve::of(run, finding, &explained.timeline, effort.threads, budget, &bar);
         bar.finish_and_clear();
@@ -244,7 +250,8 @@ impl Explained {
         let lines = self.timeline.iter().filter(|line| line.at == at);
         let text = lines.max_by_key(|line| line.fault)?.sentence();
         let text = text.split([';', ':', '(']).next()?.trim_end();
-        let (at, before) = (print::seconds(at.ms()), BRANCHES - before);
+        let at = print::seconds(at.ms());
+        let before = BRANCHES - before;
         Some(format!(
             "from {at} ({text}): with no further faults, {fail} from here, compared with {before} \
              before"

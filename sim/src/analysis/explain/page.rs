@@ -126,7 +126,8 @@ pub fn page_of_run(
 
 /// Renders the page of `sim test`.
 pub fn page_of_application(data: &impl Serialize) -> String {
-    let (style, script) = (include_str!("../../page/test.css"), include_str!("../../page/test.js"));
+    let style = include_str!("../../page/test.css");
+    let script = include_str!("../../page/test.js");
     fill_template(include_str!("../../page/test.html"), style, script, data)
 }
 

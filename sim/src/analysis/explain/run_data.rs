@@ -126,7 +126,8 @@ impl RunData {
         }
         let select = || run.story(finding, &[], execute::STORY);
         for line in lines.map_or_else(select, <[Line]>::to_vec) {
-            let (event, Line { at, who: name, what: text, .. }) = (shown.row_of(&line), line);
+            let event = shown.row_of(&line);
+            let Line { at, who: name, what: text, .. } = line;
             shown.timeline.push(TimelineLine { event, ms: at.ms(), process: name, text });
         }
         if let Some(finding) = finding {
@@ -172,7 +173,8 @@ impl RunData {
     }
 
     fn row_of(&self, line: &Line) -> usize {
-        let (first, rows) = (self.row(line.at), self.events.iter().enumerate());
+        let first = self.row(line.at);
+        let rows = self.events.iter().enumerate();
         let name = |row: &Row| Some(&self.processes.get(usize::try_from(row.p?).ok()?)?.name);
         let found = match line.fault {
             Some(fault) => rows.filter(|(_, row)| row.kind == Kind::Fault).nth(fault),
@@ -223,7 +225,8 @@ impl RunData {
             self.timeline.iter().map(|it| it.event).chain(self.end).collect();
         let mut kept: Vec<usize> = (0..self.events.len()).collect();
         kept.sort_by_cached_key(|at| {
-            let (row, near) = (&self.events[*at], pinned.iter().map(|it| it.abs_diff(*at)).min());
+            let row = &self.events[*at];
+            let near = pinned.iter().map(|it| it.abs_diff(*at)).min();
             (Reverse((near == Some(0), row.is_news(), row.past, !row.notes.is_empty())), near)
         });
         kept.truncate(max);

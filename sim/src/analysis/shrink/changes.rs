@@ -52,7 +52,8 @@ impl Changes {
             return Ok(Changes::default());
         }
         let added_faults = added_faults(whole, small)?;
-        let (before, after) = (tables(whole)?, tables(small)?);
+        let before = tables(whole)?;
+        let after = tables(small)?;
         let mut keys = Vec::new();
         for (name, old) in &before {
             let Some(new) = after.get(name) else {

@@ -113,7 +113,8 @@ impl Draft {
             step.bind.retain(|bind| mentions(&text, &format!("${}", verb(bind))));
             step.when.dedup();
             if step.when.is_empty() {
-                (step.within, step.or) = (None, None);
+                step.within = None;
+                step.or = None;
             }
             let only_acts = step == Step { acts: step.acts.clone(), ..Step::default() };
             match self.steps.last_mut() {

@@ -123,15 +123,15 @@ impl<'a> HillClimb<'a> {
             let first_failing = *score.failing.first()?;
             let holds_without_bug =
                 goal.has_defect() && goal.holds_without_bug(&draft, first_failing);
-            let (seen, tried, events) = (OnceCell::new(), BTreeSet::new(), score.events);
+            let events = score.events;
             Some(HillClimb {
                 goal,
                 draft,
                 score,
-                seen,
+                seen: OnceCell::new(),
                 holds_without_bug,
                 may_add_faults: true,
-                tried,
+                tried: BTreeSet::new(),
                 events,
                 plan,
                 first_seed: plan.first_seed,
@@ -194,7 +194,8 @@ impl<'a> HillClimb<'a> {
         self.events += score.events;
         self.tried.clear();
         if !self.goal.effort.is_spent() {
-            (self.score, self.seen) = (score, OnceCell::new());
+            self.score = score;
+            self.seen = OnceCell::new();
         }
     }
 
@@ -208,7 +209,8 @@ impl<'a> HillClimb<'a> {
 
     /// Simplifies the draft, starting with edits that shorten runs. Returns whether it changed.
     fn simplify(&mut self, threshold: usize) -> bool {
-        let (aim, first) = (Objective::Simpler(threshold), self.draft.clone());
+        let aim = Objective::Simpler(threshold);
+        let first = self.draft.clone();
         loop {
             let before = self.draft.clone();
             self.pass(aim, |it| simpler::quiet(&it.draft, it.seen()));
@@ -291,7 +293,9 @@ impl<'a> HillClimb<'a> {
     fn pass(&mut self, aim: Objective, drafts: impl Fn(&Self) -> Vec<Draft>) -> bool {
         /// The number of drafts tested between two checks of the limit.
         const BATCH_SIZE: usize = 16;
-        let (goal, mut from, mut has_changed) = (self.goal, 0, false);
+        let goal = self.goal;
+        let mut from = 0;
+        let mut has_changed = false;
         while self.events < self.limit
             && !(aim == Objective::MoreReliable && self.is_reliable())
             && !goal.effort.is_spent()
@@ -306,7 +310,9 @@ impl<'a> HillClimb<'a> {
             if next.is_empty() {
                 break;
             }
-            let (before, old, must_hold) = (&self.draft, &self.score, self.holds_without_bug);
+            let before = &self.draft;
+            let old = &self.score;
+            let must_hold = self.holds_without_bug;
             let attempt = |at: usize| judge(goal, &next[at].1, aim, before, old, must_hold);
             let judged =
                 until(goal.effort.threads, next.len(), attempt, |(is_accepted, _)| *is_accepted);
@@ -327,8 +333,11 @@ impl<'a> HillClimb<'a> {
         let goal = self.goal;
         self.holds_without_bug = self.holds_without_bug
             || (goal.has_defect() && goal.holds_without_bug(&draft, score.failing[0]));
-        (self.draft, self.score, self.seen) = (draft, score, OnceCell::new());
-        let (acts, failing) = (self.draft.acts().count(), self.score.failing.len());
+        self.draft = draft;
+        self.score = score;
+        self.seen = OnceCell::new();
+        let acts = self.draft.acts().count();
+        let failing = self.score.failing.len();
         goal.effort
             .set_status(format!("{acts} actions fail with {failing} of {} seeds", self.trials()));
     }

@@ -15,7 +15,8 @@ pub fn without_needless_faults(mut small: Recording, failure: &Failure) -> Recor
     let fails = |other: &Recording| {
         Run::replaying(other.clone(), None).is_ok_and(|run| failure.is_in(&execute::finish(run)))
     };
-    let (mut next, mut has_changed) = (0, false);
+    let mut next = 0;
+    let mut has_changed = false;
     for _ in (0..RUNS).take_while(|_| !is_interrupted()) {
         let mut others = without_one_fault(&small);
         // Removing a fault can make one that was tested before unnecessary.
@@ -27,7 +28,8 @@ pub fn without_needless_faults(mut small: Recording, failure: &Failure) -> Recor
         }
         let other = others.swap_remove(next);
         if fails(&other) {
-            (small, has_changed) = (other, has_changed || next > 0);
+            small = other;
+            has_changed = has_changed || next > 0;
         } else {
             next += 1;
         }

@@ -70,18 +70,23 @@ pub fn watch(mut run: Run) -> Observations {
         parts.retain(is_named);
     }
     parts.truncate(PARTITIONS);
-    let (terms, candidates) = (terms(&run, code, &parts), roles(&run, &parts));
+    let terms = terms(&run, code, &parts);
+    let candidates = roles(&run, &parts);
     let mut changes = vec![Change { old: None, new: None, at: Instant::ZERO }; terms.len()];
-    let (mut steps, mut since, mut servers) = (Vec::new(), None, Vec::new());
+    let mut steps = Vec::new();
+    let mut since = None;
+    let mut servers = Vec::new();
     let mut placed = Vec::new();
     let _ = execute::advance(&mut run, |run| {
         if !matches!(run.phase(), Phase::Safety { .. }) {
             return matches!(run.phase(), Phase::Boot { .. });
         }
-        let (time, now) = (run.world.now(), run.evaluator());
+        let time = run.world.now();
+        let now = run.evaluator();
         let resolve = || candidates.iter().map(|(_, part)| now.node(part)).collect::<Vec<_>>();
         let since = since.get_or_insert_with(|| {
-            (servers, placed) = (resolve(), placement(run, &parts));
+            servers = resolve();
+            placed = placement(run, &parts);
             time
         });
         // The step has already run, so use the state from before this event.
@@ -117,7 +122,8 @@ pub fn watch(mut run: Run) -> Observations {
 }
 
 fn placement(run: &Run, parts: &[Part]) -> Vec<Vec<i32>> {
-    let (view, topic) = (run.view(), parts.first().map(|part| &part.topic));
+    let view = run.view();
+    let topic = parts.first().map(|part| &part.topic);
     let of_topic = view.partitions().into_iter().filter(|part| Some(&part.topic) == topic);
     let states = of_topic.filter_map(|part| view.partition(&part));
     states.map(|state| state.replicas.iter().map(|node| node.0).collect()).collect()

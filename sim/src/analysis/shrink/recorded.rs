@@ -33,7 +33,8 @@ const NANOSECOND: Duration = Duration::from_nanos(1);
 pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Recording {
     let has_defect = whole.scenario().is_ok_and(|it| it.defects.iter().next().is_some());
     let is_robust = !has_defect && fails_with_other_delays(whole, failure, effort);
-    let (small, cluster) = (whole.clone(), whole.cluster());
+    let small = whole.clone();
+    let cluster = whole.cluster();
     let forks = Mutex::default();
     let mut shrinker = Shrinker { small, cluster, failure, effort, is_robust, forks };
     shrinker.keep_records_at_risk();
@@ -177,7 +178,8 @@ impl Shrinker<'_> {
             return None;
         };
         let name = format!("{}{}", api.name().to_lowercase(), id.number);
-        let (from, to) = (self.cluster.only(from), self.cluster.only(to));
+        let from = self.cluster.only(from);
+        let to = self.cluster.only(to);
         let later = at + Duration::from_nanos(faults.late) + NANOSECOND;
         if faults.copy_after.is_some() {
             return None;
@@ -206,8 +208,10 @@ impl Shrinker<'_> {
         let end = Instant::ZERO + found + Duration::from_secs(5);
         let fork = self.forks().iter().rev().find_map(|fork| fork.continued_with(&recording));
         let mut run = fork.unwrap_or_else(|| replay(recording.clone()));
-        let (first, interval) = (run.world.events(), (self.small.events / FORKS.0).max(FORKS.1));
-        let (mut forks, mut next) = (Vec::new(), first + interval);
+        let first = run.world.events();
+        let interval = (self.small.events / FORKS.0).max(FORKS.1);
+        let mut forks = Vec::new();
+        let mut next = first + interval;
         let fails = self.effort.reproduces(&mut run, self.failure, |run| {
             if run.world.events() >= next {
                 forks.push(run.clone());

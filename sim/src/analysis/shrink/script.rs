@@ -41,7 +41,8 @@ pub fn scripted(small: &Recording) -> Result<Draft, Error> {
     let _ = execute::advance(&mut run, |run| matches!(run.phase(), Phase::Boot { .. }));
     let mut draft = drawn(small)?;
     remove_randomness(&mut draft, small, &run);
-    let (mut since, mut sends) = (run.world.now(), BTreeMap::new());
+    let mut since = run.world.now();
+    let mut sends = BTreeMap::new();
     let _ = execute::advance(&mut run, |run| matches!(run.phase(), Phase::Safety { .. }));
     let end = run.world.now();
     for (at, action) in small.decisions.iter().filter(|(at, _)| *at <= end) {

@@ -48,7 +48,8 @@ pub fn fewer_steps(draft: &Draft) -> Vec<Draft> {
         draft.with(|draft| {
             for step in &mut draft.steps[span] {
                 step.acts.retain(|act| QUIET.contains(&act.as_str()));
-                let (acts, bind) = (step.acts.clone(), step.bind.clone());
+                let acts = step.acts.clone();
+                let bind = step.bind.clone();
                 *step = Step { acts, bind, ..Step::default() };
             }
         })
@@ -202,7 +203,10 @@ pub fn fewer_conditions(draft: &Draft) -> Vec<Draft> {
             drafts.extend(some.map(|some| with(&|step| step.when.retain(|it| !some.contains(it)))));
         }
         drafts.push(with(&|step| step.expect.clear()));
-        drafts.push(with(&|step| (step.within, step.or) = (None, None)));
+        drafts.push(with(&|step| {
+            step.within = None;
+            step.or = None;
+        }));
     }
     drafts
 }

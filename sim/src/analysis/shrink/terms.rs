@@ -47,7 +47,8 @@ pub fn terms(run: &Run, code: &str, parts: &[Part]) -> Vec<Term> {
     let all = |role| -> Vec<String> {
         run.cluster.all(role).map(|process| run.cluster.who(process).to_string()).collect()
     };
-    let (scenario, brokers) = (&run.scenario, all(Role::Broker));
+    let scenario = &run.scenario;
+    let brokers = all(Role::Broker);
     let counts = ["acked", "failed", "unknown", "consumed", "committed", "aborted"];
     let mut texts: Vec<String> = counts.map(Into::into).into();
     for act in scenario.steps.iter().flat_map(|step| &step.act) {

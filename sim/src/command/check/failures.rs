@@ -156,7 +156,8 @@ impl Failure {
 
     /// Returns the text of a scenario that injects this failure. `base` is `settings`, parsed.
     pub fn scenario(&self, settings: &Table, base: &Scenario, conditions: Conditions) -> String {
-        let (root, steps) = (settings.clone(), String::new());
+        let root = settings.clone();
+        let steps = String::new();
         let mut script = Script { base, conditions, root, steps };
         // The controllers are assumed to stay available, and one is faster to simulate than three.
         script.set("cluster", "controllers", 1);
@@ -464,7 +465,9 @@ fn slow_consumer(script: &mut Script<'_>) {
     if let Some(Value::Table(topic)) = script.root.get_mut("topics").and_then(|it| it.get_mut(0)) {
         match topic.get_mut("assignments").and_then(Value::as_array_mut) {
             Some(assignments) => assignments.truncate(1),
-            None => drop(topic.insert("partitions".into(), 1.into())),
+            None => {
+                topic.insert("partitions".into(), 1.into());
+            }
         }
     }
     script.set("workload", "every", "100us");

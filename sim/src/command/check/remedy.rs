@@ -228,7 +228,8 @@ impl Trials<'_> {
             let worst_so_far = effects.worst().map(|(rank, _)| *rank);
             let kinds = SEVERITY.into_iter().enumerate();
             for (rank, kind) in kinds.filter(|(_, kind)| worse_runs(&with, &without, *kind) > 1) {
-                let (new, old) = (amount(&with.reports, kind), amount(&without.reports, kind));
+                let new = amount(&with.reports, kind);
+                let old = amount(&without.reports, kind);
                 texts.push(match kind == ClaimKind::Blocked {
                     true => format!("a stall of {} instead of {}", seconds(new), seconds(old)),
                     false => {
@@ -262,7 +263,8 @@ impl Trials<'_> {
     /// Returns a fix that works for every failure in which the risk was seen. Begins with
     /// `start`, and passes over candidates that have only keys of `avoided`.
     fn verify(&self, risk: &Risk, start: Option<&Fix>, avoided: &[String]) -> Option<Verified> {
-        let (kind, claims) = (risk.statement.harm, &self.base.claims);
+        let kind = risk.statement.harm;
+        let claims = &self.base.claims;
         let is_new = |set: &String| avoided.iter().all(|it| key(it) != key(set));
         let mut all: Vec<Verified> = Vec::new();
         // If a later failure needs a larger fix, that fix is tested again on the earlier ones.

@@ -64,7 +64,8 @@ pub struct Scan {
 }
 
 fn is_skipped(entry: &DirEntry) -> bool {
-    let (name, path) = (entry.file_name().to_string_lossy(), entry.path());
+    let name = entry.file_name().to_string_lossy();
+    let path = entry.path();
     let is_built = || {
         let mut siblings = path.join("..").read_dir().into_iter().flatten().flatten();
         name == "target"

@@ -57,7 +57,8 @@ fn of_environment(
         let names = SCHEDULERS.map(|system| system.index).into();
         return Err(ShardError::NoVariable { names });
     };
-    let (name, id) = (system.index, number(system.index)?.expect("the variable is set"));
+    let name = system.index;
+    let id = number(system.index)?.expect("the variable is set");
     let count = match (total, system.total.map(number).transpose()?.flatten()) {
         (Some(total), Some(reported)) if total != reported => {
             return Err(ShardError::OtherTotal { reported, total });
@@ -67,7 +68,8 @@ fn of_environment(
             return Err(ShardError::UnknownTotal { name });
         }
     };
-    let (mut first, mut step) = (system.first, 1);
+    let mut first = system.first;
+    let mut step = 1;
     // A Slurm array can start at any index and have a step: `--array=10-50:10`.
     if name == SLURM {
         first = number("SLURM_ARRAY_TASK_MIN")?.unwrap_or(first);

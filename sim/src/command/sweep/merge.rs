@@ -41,7 +41,8 @@ pub enum MergeError {
 pub fn command(args: &MergeArgs) -> Result<u8, MergeError> {
     let output = Output { json: args.json, junit: args.junit.as_deref(), html: None };
     output.check(&args.files)?;
-    let (mut runs, mut totals) = (Runs::new(), Totals::default());
+    let mut runs = Runs::new();
+    let mut totals = Totals::default();
     for file in &args.files {
         read(file, args.json, &mut runs, &mut totals)?;
     }

@@ -119,7 +119,8 @@ pub fn summary(outcomes: &[Outcome]) -> String {
 /// Formats the number of aimed runs, if there were any.
 fn aimed(outcomes: &[Outcome]) -> String {
     let count = |is: fn(&Outcome) -> bool| outcomes.iter().map(|it| u64::from(is(it))).sum::<u64>();
-    let (aimed, fallbacks) = (count(|it| it.aimed), count(|it| it.undecided_when_aimed));
+    let aimed = count(|it| it.aimed);
+    let fallbacks = count(|it| it.undecided_when_aimed);
     let mut text = format!("{} of {}", thousands(aimed), counted(count(|_| true), "run"));
     if fallbacks > 0 {
         let _ = write!(

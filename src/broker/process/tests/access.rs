@@ -42,8 +42,8 @@ fn guarded(rules: &[Acl]) -> Broker {
 }
 
 fn identified(user: &str) -> Input {
-    let (principal, listener) = (Principal::user(user), "PLAINTEXT".into());
-    let peer = Arc::new(Peer { principal, listener, host: "127.0.0.1".into() });
+    let principal = Principal::user(user);
+    let peer = Arc::new(Peer { principal, listener: "PLAINTEXT".into(), host: "127.0.0.1".into() });
     Input::Identified { from: ANN, who: peer }
 }
 
@@ -218,7 +218,8 @@ fn a_transaction_gets_all_partitions_or_none() {
     let effects =
         step(&mut guarded(&rules), now(), on(ANN, 1, Request::AddPartitionsToTxn(request)));
     let Response::AddPartitionsToTxn(response) = response(&effects[0]).1 else { panic!("added") };
-    let (refused, other) = (ErrorCode::TopicAuthorizationFailed, ErrorCode::OperationNotAttempted);
+    let refused = ErrorCode::TopicAuthorizationFailed;
+    let other = ErrorCode::OperationNotAttempted;
     assert_eq!(response.error, ErrorCode::None);
     assert_eq!(response.transactions[0].1, [("u".into(), 0, refused), ("t".into(), 0, other)]);
 }

@@ -9,7 +9,8 @@ use crate::message::coordinator::CoordinatorKind;
 /// `__consumer_offsets`.
 fn image_with_offsets(leader_epoch: i32) -> Image {
     let mut image = image_with(1, leader_epoch, &[NodeId(1)]);
-    let (id, name) = (Uuid([8; 4]), CoordinatorKind::Group.topic());
+    let id = Uuid([8; 4]);
+    let name = CoordinatorKind::Group.topic();
     let topic = TopicImage { name: name.into(), ..image.topics[&TOPIC].clone() };
     image.topics.insert(id, topic);
     image.names.insert(name.into(), id);
@@ -34,7 +35,8 @@ fn a_coordinator_removes_the_offsets_of_a_deleted_topic_only_in_its_epoch() {
     for (leader_epoch, appends) in [(0, true), (2, false)] {
         let mut broker = broker(image_with_offsets(0));
         step(&mut broker, now(), request(1, commit()));
-        let (mut image, mut out) = (image_with_offsets(leader_epoch), Effects::new());
+        let mut image = image_with_offsets(leader_epoch);
+        let mut out = Effects::new();
         image.topics.remove(&TOPIC);
         image.names.remove("t");
         publish(&mut broker, image, &mut out);

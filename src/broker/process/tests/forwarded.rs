@@ -132,7 +132,8 @@ fn a_producer_gets_its_id_from_a_block() {
     let block = response_input(conn, number, Response::AllocateProducerIds(block));
     let effects = step(&mut broker, now(), block);
     let got = |id| {
-        let (error, producer_epoch) = (ErrorCode::None, ProducerEpoch(0));
+        let error = ErrorCode::None;
+        let producer_epoch = ProducerEpoch(0);
         let producer_id = ProducerId(id);
         Response::InitProducerId(InitProducerIdResponse { error, producer_id, producer_epoch })
     };

@@ -84,7 +84,8 @@ impl Harness {
 
     fn request(&mut self, number: u32, request: ClientRequest) -> Request {
         let value = number.to_be_bytes();
-        let (mut builder, mut transactional_id) = (Builder::new(), None);
+        let mut builder = Builder::new();
+        let mut transactional_id = None;
         let acks = match request {
             ClientRequest::Produce(acks) => acks,
             ClientRequest::InTransaction => {
@@ -134,7 +135,8 @@ impl Harness {
                 let transactions = add.transactions.iter().map(verified).collect();
                 let response = AddPartitionsToTxnResponse { error: ErrorCode::None, transactions };
                 let response = Arc::new(Response::AddPartitionsToTxn(response));
-                let (conn, correlation) = (*conn, *correlation);
+                let conn = *conn;
+                let correlation = *correlation;
                 self.peer_inputs.push_back(Input::Response { conn, correlation, response });
             } else if let Effect::Append { batch, .. } = effect {
                 self.appended.push(batch);

@@ -43,7 +43,8 @@ fn empty_id_is_rejected_where_an_id_is_required() {
         image.names.insert(kind.topic().into(), Uuid([number; 4]));
     }
     let mut broker = broker(image);
-    let (groups, transactional_ids) = (vec!["".into()], vec!["".into()]);
+    let groups = vec!["".into()];
+    let transactional_ids = vec!["".into()];
     let mut error = |body: Request| {
         let effects = step(&mut broker, now(), request(1, body));
         let (_, response) = response(&effects[0]);
@@ -203,10 +204,12 @@ fn describe_configs_reports_sources_and_synonyms() {
     };
     let mut image = image_with(1, 0, &[NodeId(1)]);
     let set = |resource: &ConfigResource, name: &str, value: &str| {
-        let (resource, name) = (resource.clone(), name.into());
+        let resource = resource.clone();
+        let name = name.into();
         crate::metadata::MetadataRecord::Config { resource, name, value: Some(value.into()) }
     };
-    let (topic, all) = (ConfigResource::Topic("t".into()), ConfigResource::Broker(None));
+    let topic = ConfigResource::Topic("t".into());
+    let all = ConfigResource::Broker(None);
     image.apply(&set(&topic, "retention.ms", "5"), Offset(5));
     image.apply(&set(&all, "log.retention.ms", "7"), Offset(6));
     image.apply(&set(&all, "log.segment.bytes", "1000"), Offset(7));

@@ -84,7 +84,8 @@ fn a_record_in_an_idle_partition_completes_the_waiting_request() {
 
 #[test]
 fn a_request_must_continue_a_session_of_the_same_connection() {
-    let (broker, other) = (&mut leader(9), ConnId::inbound(5));
+    let broker = &mut leader(9);
+    let other = ConnId::inbound(5);
     let error =
         |broker: &mut _, conn, id, epoch| call(broker, conn, in_session(None, id, epoch, None)).0;
     call(broker, CLIENT, in_session(None, 0, 0, Some(0)));
@@ -99,7 +100,8 @@ fn a_request_must_continue_a_session_of_the_same_connection() {
 
 #[test]
 fn a_full_cache_declines_consumers_and_evicts_them_for_followers() {
-    let (broker, other) = (&mut leader(1), ConnId::inbound(5));
+    let broker = &mut leader(1);
+    let other = ConnId::inbound(5);
     let open =
         |broker: &mut _, conn, replica| call(broker, conn, in_session(replica, 0, 0, Some(0))).1;
     assert_eq!((open(broker, CLIENT, None), open(broker, other, None)), (1, 0));
@@ -116,7 +118,8 @@ fn a_full_cache_declines_consumers_and_evicts_them_for_followers() {
 #[test]
 fn a_follower_does_not_lag_because_its_session_skipped_the_partition() {
     for (last_fetch, is_removed) in [(59, false), (20, true)] {
-        let (broker, at) = (&mut leader(9), |seconds| later(Duration::from_secs(seconds)));
+        let broker = &mut leader(9);
+        let at = |seconds| later(Duration::from_secs(seconds));
         call(broker, CLIENT, in_session(FOLLOWER, 0, 0, Some(0)));
         step(
             broker,

@@ -75,8 +75,8 @@ mod tests {
 
     #[test]
     fn debits_have_an_overdraft_limit_and_credits_have_none() {
-        let (account, amount) = ("a".into(), 5);
-        let spend = Action::Spend { account, amount, funding: Some("f".into()) };
+        let amount = 5;
+        let spend = Action::Spend { account: "a".into(), amount, funding: Some("f".into()) };
         let transfer = Action::Transfer { from: "a".into(), to: "b".into(), amount };
         let floors = |action: &Action, limit| -> Vec<Option<i64>> {
             let request = LedgerRequest { id: "r".into(), action: action.clone() };

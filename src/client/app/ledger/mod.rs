@@ -132,7 +132,8 @@ impl Ledger {
     }
 
     fn duplicate(&self, request: &LedgerRequest, context: &mut Context<'_>) {
-        let (group, id) = (Arc::clone(context.group()), request.id.as_str().into());
+        let group = Arc::clone(context.group());
+        let id = request.id.as_str().into();
         context.note(ApplicationNote::Duplicate { group, id });
     }
 }

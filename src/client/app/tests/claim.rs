@@ -121,7 +121,8 @@ fn fenced_record_is_retried_with_the_next_token() {
 #[test]
 fn claim_waits_until_the_state_is_restored() {
     let mut setup = setup(Delivery::ExactlyOnce);
-    (setup.store, setup.changelog) = (Some(endpoint(9)), Some("log".into()));
+    setup.store = Some(endpoint(9));
+    setup.changelog = Some("log".into());
     let mut rig = Rig::started(setup, Caller);
     rig.polled([record(0, 5, "a", "1")].into());
     let claims = |rig: &Rig<Caller>| calls(rig).iter().any(|it| it.starts_with("newest"));

@@ -15,7 +15,8 @@ use crate::op::ConsumedRecord;
 use crate::time::{Duration, Timestamp};
 
 fn driver() -> TestDriver<Retry> {
-    let (name, output) = ("mail".into(), "handled".into());
+    let name = "mail".into();
+    let output = "handled".into();
     let schedule = Schedule::default();
     let mut driver = TestDriver::new(Retry { name, output, format: Format::json(), schedule });
     driver.now.wall = Timestamp(1_000);

@@ -242,7 +242,8 @@ impl Classic {
         self.rejoin = false;
         self.round += 1;
         self.heartbeat.in_flight = false;
-        let (config, assignor) = (&ctx.setup.config, ctx.assignor());
+        let config = &ctx.setup.config;
+        let assignor = ctx.assignor();
         let memory = self.memory.as_ref().filter(|_| assignor.remembers());
         let subscription = Subscription {
             topics: self.topics.clone(),

@@ -134,7 +134,8 @@ impl Consumer848 {
         target: &TopicPartitions,
         metadata: &Metadata,
     ) -> (Partitions, BTreeMap<TopicName, TopicId>) {
-        let (mut partitions, mut ids) = (Partitions::new(), BTreeMap::new());
+        let mut partitions = Partitions::new();
+        let mut ids = BTreeMap::new();
         for (id, list) in target {
             let Some(name) = self.name_of(*id, metadata) else { continue };
             partitions.extend(list.iter().map(|partition| (name.clone(), *partition)));
@@ -230,7 +231,8 @@ impl Consumer848 {
 
     pub fn next_request(&mut self, ctx: &Context<'_>, ownership: &Ownership) -> Outgoing {
         assert!(self.wants(ctx.now, ownership), "the caller checked that a request is due");
-        let (owned, unapplied) = (ownership.owned().clone(), self.unapplied(ownership));
+        let owned = ownership.owned().clone();
+        let unapplied = self.unapplied(ownership);
         let is_check =
             self.partial_heartbeats >= MAX_INCREMENTAL_HEARTBEATS && self.target.is_none();
         let topics = self.topics.clone();

@@ -44,7 +44,8 @@ pub(super) fn assign(
     members: &[JoinedMember],
     ctx: &Context<'_>,
 ) -> (Vec<(Arc<str>, Bytes)>, Counts) {
-    let (assignor, counts) = (ctx.assignor(), counts(members, ctx));
+    let assignor = ctx.assignor();
+    let counts = counts(members, ctx);
     let members: Vec<Member> = members.iter().map(|joined| member(joined, assignor)).collect();
     let assigned = assignor.assign(&members, &counts, ctx.setup.defects);
     let encoded = assigned.into_iter().map(|(id, partitions)| {
@@ -69,7 +70,8 @@ fn member(joined: &JoinedMember, assignor: Assignor) -> Member {
     let memory = user_data.filter(|_| assignor.remembers());
     let memory = memory.and_then(|data| embedded::decode_memory(&data).ok());
     let (owned, generation) = memory.unwrap_or((owned, generation));
-    let (id, instance) = (joined.member.clone(), joined.instance.clone());
+    let id = joined.member.clone();
+    let instance = joined.instance.clone();
     Member { id, instance, topics, owned, generation }
 }
 

@@ -123,9 +123,14 @@ pub(crate) struct Membership {
 
 impl Membership {
     pub fn new(ctx: &mut Context<'_>, topics: Vec<TopicName>) -> Self {
-        let (are_known, protocol, poll_by) = (Cached::default(), Protocol::PollTimedOut, None);
-        let mut membership =
-            Membership { topics, are_known, protocol, poll_by, silent_since: None };
+        let poll_by = None;
+        let mut membership = Membership {
+            topics,
+            are_known: Cached::default(),
+            protocol: Protocol::PollTimedOut,
+            poll_by,
+            silent_since: None,
+        };
         membership.begin(ctx);
         membership.poll_by = Some(ctx.now + ctx.setup.config.max_poll_interval);
         membership
@@ -133,7 +138,8 @@ impl Membership {
 
     fn begin(&mut self, ctx: &mut Context<'_>) {
         *ctx.rounds += 1;
-        let (topics, round) = (self.topics.clone(), *ctx.rounds << 32);
+        let topics = self.topics.clone();
+        let round = *ctx.rounds << 32;
         self.protocol = match ctx.setup.config.group_protocol {
             GroupProtocol::Classic => Protocol::Classic(Classic::new(topics, round, ctx.now)),
             GroupProtocol::Consumer => {

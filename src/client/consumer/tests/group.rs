@@ -128,7 +128,8 @@ fn stored(error: ErrorCode, offsets: &[(i32, i64)]) -> Response {
         leader_epoch: LeaderEpoch::NONE,
         metadata: None,
     });
-    let (group, partitions) = ("g".into(), stored.collect());
+    let group = "g".into();
+    let partitions = stored.collect();
     let group = FetchedGroup { group, error: ErrorCode::None, partitions };
     Response::OffsetFetch(OffsetFetchResponse { groups: vec![group] })
 }
@@ -204,7 +205,8 @@ fn leads(script: &mut Script<Consumer>, protocol: &str) -> Vec<(Arc<str>, Bytes)
         instance: None,
         subscription: subscription.clone(),
     };
-    (response.leader, response.members) = ("m1".into(), vec![member("m1"), member("m2")]);
+    response.leader = "m1".into();
+    response.members = vec![member("m1"), member("m2")];
     script.respond(&sent, Response::JoinGroup(response));
     let sent = script.take_matching(is_sync);
     let Request::SyncGroup(request) = &*sent.request else { panic!("wrong API") };
@@ -298,7 +300,8 @@ fn owned_partitions_carry_the_generation_of_their_assignment() {
 
 #[test]
 fn static_member_that_missed_a_generation_loses_its_partitions() {
-    let (name, strategy) = ("cooperative-sticky", AssignmentStrategy::CooperativeSticky);
+    let name = "cooperative-sticky";
+    let strategy = AssignmentStrategy::CooperativeSticky;
     let config = ConsumerConfig { partition_assignment_strategy: strategy, ..settings() };
     let mut script = member_with(config, Some("s"), Defects::NONE);
     round(&mut script, 1, name, &[0]);

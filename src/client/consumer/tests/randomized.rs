@@ -54,9 +54,9 @@ struct Simulation {
 
 impl Simulation {
     fn new(seed: u64, setup: ConsumerConfig, defects: Defects) -> Self {
-        let (rig, rng) = (Rig::new(), Rng::from_number(seed));
+        let rng = Rng::from_number(seed);
         let mut simulation = Simulation {
-            rig,
+            rig: Rig::new(),
             rng,
             setup,
             clients: Vec::new(),
@@ -86,7 +86,8 @@ impl Simulation {
         let mut out = Effects::new();
         let seed = [u8::try_from(self.incarnations % 251).expect("below 251"); 32];
         let machine = Consumer::start(&setup, seed, self.rig.now, &mut out);
-        let (inbox, outbox) = (VecDeque::from([Input::Wake]), VecDeque::new());
+        let inbox = VecDeque::from([Input::Wake]);
+        let outbox = VecDeque::new();
         let app = App::default();
         self.clients[at] = Some(Client { machine, app, inbox, outbox, calls: 0 });
         self.call(at, Op::Subscribe([TopicName::from("orders")].into()));

@@ -6,7 +6,8 @@ use crate::config::SequenceRestart;
 /// Responds to all requests like a broker that accepts at most `max` records per batch. Returns
 /// the base sequence and record count of each accepted batch.
 fn serve(script: &mut Script<Producer>, max: i32) -> Vec<(i32, i32)> {
-    let (mut taken, mut end) = (Vec::new(), 0);
+    let mut taken = Vec::new();
+    let mut end = 0;
     while !script.pending.is_empty() {
         let sent = script.take_request();
         let (_, _, base, count) = batches(&sent)[0];

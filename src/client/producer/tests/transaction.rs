@@ -171,7 +171,8 @@ fn failed_add_partitions_is_retried_except_during_an_abort() {
         let error = ErrorCode::None;
         Response::AddPartitionsToTxn(AddPartitionsToTxnResponse { error, transactions })
     };
-    let (other, unknown) = (ErrorCode::OperationNotAttempted, ErrorCode::UnknownTopicOrPartition);
+    let other = ErrorCode::OperationNotAttempted;
+    let unknown = ErrorCode::UnknownTopicOrPartition;
     expect_and_respond(&mut script, "AddPartitionsToTxn", refused([other, unknown]));
     script.pass(secs(1));
     let add = next(&mut script, (2, "AddPartitionsToTxn"));

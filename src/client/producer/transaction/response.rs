@@ -185,7 +185,8 @@ impl Producer {
         if matches!(transaction.state, State::FatalError(_)) {
             return;
         }
-        let (network, rng) = (&mut self.network, &mut self.rng);
+        let network = &mut self.network;
+        let rng = &mut self.rng;
         let coordinator = transaction.coordinator_of(api);
         let Err(error) = coordinator.found(now, response, network, rng) else { return };
         if api == TxnApi::FindCoordinator {
@@ -201,7 +202,8 @@ impl Producer {
         match api {
             TxnApi::Init => {
                 let Response::InitProducerId(response) = response else { return };
-                let (id, epoch) = (response.producer_id, response.producer_epoch);
+                let id = response.producer_id;
+                let epoch = response.producer_epoch;
                 transaction.session = Some(Session { id, epoch });
                 transaction.ended(out);
                 self.renew_session();
@@ -235,7 +237,8 @@ impl Producer {
         match transaction.version {
             // KIP-890: each transaction has its own epoch.
             TransactionVersion::V2 => {
-                let (id, epoch) = (response.producer_id, response.producer_epoch);
+                let id = response.producer_id;
+                let epoch = response.producer_epoch;
                 transaction.session = Some(Session { id, epoch });
                 transaction.ended(out);
                 self.renew_session();

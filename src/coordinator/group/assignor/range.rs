@@ -20,7 +20,8 @@ pub(super) fn assign(subscribers: &Subscribers<'_>, topics: &BTreeMap<TopicId, i
         }
         eligible.sort_by_key(|(_, member)| &member.sort_key);
         let members = i32::try_from(eligible.len()).expect("the member count fits in i32");
-        let (least, more) = (partitions / members, partitions % members);
+        let least = partitions / members;
+        let more = partitions % members;
         let mut next = 0;
         for (index, (id, _)) in (0..).zip(eligible) {
             let end = next + least + i32::from(index < more);

@@ -93,7 +93,8 @@ fn each_partition_goes_to_one_subscriber_and_equal_subscriptions_are_balanced() 
                 set(&kept)
             })
             .collect();
-        let (members, topics) = (members(&wants, &had), topics(&sizes));
+        let members = members(&wants, &had);
+        let topics = topics(&sizes);
         for name in [DEFAULT, RANGE] {
             let targets = assign(name, &members, &topics);
             check(&targets, &members, &topics, case);

@@ -63,7 +63,8 @@ impl Groups {
     /// Converts an empty consumer group to a classic group when a classic member joins (KIP-848).
     fn make_classic(&mut self, step: &mut Step<'_>, name: &Arc<str>) -> Result<(), ErrorCode> {
         let Some(consumer) = self.consumer(name) else { return Ok(()) };
-        let (epoch, records) = (consumer.epoch, consumer.tombstones(name));
+        let epoch = consumer.epoch;
+        let records = consumer.tombstones(name);
         self.append(step, &Author::none(), None, records)?;
         self.get_or_new(name);
         if let Some(classic) = self.classic_mut(name) {
@@ -104,7 +105,8 @@ impl Groups {
         call: &ClientRequest<'_>,
         join: &JoinGroupRequest,
     ) {
-        let (name, id) = (&join.group, &join.member);
+        let name = &join.group;
+        let id = &join.member;
         let Some(classic) = self.classic(name) else {
             return step.refuse(call.to, call.request, ErrorCode::UnknownMemberId);
         };

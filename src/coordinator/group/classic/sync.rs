@@ -25,7 +25,8 @@ impl Groups {
         call: &ClientRequest<'_>,
         sync: &SyncGroupRequest,
     ) {
-        let (name, id) = (&sync.group, &sync.member);
+        let name = &sync.group;
+        let id = &sync.member;
         let classic = self.classic_mut(name).ok_or(ErrorCode::UnknownMemberId);
         let classic = classic.and_then(|classic| classic.check_sync(sync).map(|()| classic));
         let classic = match classic {
@@ -79,7 +80,8 @@ impl Groups {
         let record = alloc::vec![Record::Classic { group: name.clone(), value }];
         match self.append(step, &Author::none(), None, record) {
             Ok(end) => {
-                let (group, assignments) = (name.clone(), Arc::new(assignments));
+                let group = name.clone();
+                let assignments = Arc::new(assignments);
                 let waiting = Waiting::Assigned { group, generation, assignments };
                 let number = step.log.wait(end, waiting);
                 step.limit_wait(end, number);

@@ -239,7 +239,8 @@ impl<'a> GroupDraft<'a> {
     ) -> CurrentValue {
         let group = self.group();
         let Some(member) = group.members.get(id) else { return CurrentValue::default() };
-        let (target_epoch, target) = (group.target_epoch, &member.target);
+        let target_epoch = group.target_epoch;
+        let target = &member.target;
         if !changed && member.is_at(target_epoch) {
             return member.current.clone();
         }

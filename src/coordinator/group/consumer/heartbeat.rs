@@ -59,7 +59,8 @@ impl Groups {
         step: &mut Step<'_>,
         request: &ConsumerGroupHeartbeatRequest,
     ) -> HeartbeatResult {
-        let (name, id) = (&request.group, &request.member);
+        let name = &request.group;
+        let id = &request.member;
         let joins = request.member_epoch == 0;
         let created;
         let (mut records, base) = match self.get(name).map(|group| &group.kind) {
@@ -83,7 +84,8 @@ impl Groups {
         let owned = owned.as_ref();
         let before = base.members.get(id).map(|member| member.current.clone());
         let mut draft = GroupDraft::new(base, step.ctx.defects);
-        let (instance, epoch) = (request.instance.as_ref(), Some(request.member_epoch));
+        let instance = request.instance.as_ref();
+        let epoch = Some(request.member_epoch);
         draft.admit(Caller { id, instance, epoch, joins, owned })?;
         let change =
             draft.update_member(id, updated_metadata(request, draft.group().members.get(id)))?;
@@ -133,7 +135,8 @@ impl Groups {
         before: Option<&CurrentValue>,
         after: &CurrentValue,
     ) {
-        let (name, id) = (&request.group, &request.member);
+        let name = &request.group;
+        let id = &request.member;
         let session = step.now() + step.ctx.config.group_consumer_session_timeout;
         step.deadlines.set(Timer::Session(name.clone(), id.clone()), session);
         let timer = Timer::Revoke(name.clone(), id.clone());

@@ -22,7 +22,8 @@ impl Groups {
         step: &mut Step<'_>,
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Result<ConsumerGroupHeartbeatResponse, ErrorCode> {
-        let (name, id) = (&request.group, &request.member);
+        let name = &request.group;
+        let id = &request.member;
         let consumer = self.consumer(name).ok_or(ErrorCode::GroupIdNotFound)?;
         if let Some(instance) = &request.instance {
             let holder = consumer.statics.get(instance).ok_or(ErrorCode::UnknownMemberId)?;

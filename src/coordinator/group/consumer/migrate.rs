@@ -67,8 +67,13 @@ impl ClassicGroup {
             let has = owners.iter().filter(|(_, (_, owner))| *owner == id);
             let target: Partitions = has.map(|(partition, _)| *partition).collect();
             let assigned: Held = target.iter().map(|partition| (*partition, epoch)).collect();
-            let (state, revoking) = (MemberState::Stable, Held::new());
-            let current = CurrentValue { epoch, previous_epoch: epoch, state, assigned, revoking };
+            let current = CurrentValue {
+                epoch,
+                previous_epoch: epoch,
+                state: MemberState::Stable,
+                assigned,
+                revoking: Held::new(),
+            };
             records.push(ConsumerRecord::Member(id.clone(), Some(metadata)));
             records.push(ConsumerRecord::Target(id.clone(), Some(target)));
             records.push(ConsumerRecord::Current(id.clone(), Some(current)));
@@ -168,7 +173,8 @@ impl Groups {
             step.deadlines.set(timer, step.now() + member.session_timeout);
         }
         let group = self.get_or_new(name);
-        (group.kind, group.end) = (Kind::Classic(classic), end);
+        group.kind = Kind::Classic(classic);
+        group.end = end;
         self.note_group(step, name);
         if !is_settled {
             self.rebalance(step, name);

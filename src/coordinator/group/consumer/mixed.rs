@@ -75,7 +75,8 @@ impl Groups {
         join: &JoinGroupRequest,
         id: &Arc<str>,
     ) -> ResponseResult {
-        let (name, image) = (&join.group, step.ctx.image);
+        let name = &join.group;
+        let image = step.ctx.image;
         let consumer = self.consumer(name).ok_or(ErrorCode::UnknownMemberId)?;
         let first = join.protocols.first().ok_or(ErrorCode::InconsistentGroupProtocol)?;
         let subscription = embedded::Subscription::read(&first.1);
@@ -91,7 +92,8 @@ impl Groups {
             return Err(ErrorCode::UnknownMemberId);
         }
         let mut draft = GroupDraft::new(consumer, step.ctx.defects);
-        let (instance, joins) = (join.instance.as_ref(), join.member.is_empty());
+        let instance = join.instance.as_ref();
+        let joins = join.member.is_empty();
         draft.admit(Caller { id, instance, epoch: None, joins, owned: Some(&owned) })?;
         let change = draft.update_member(id, member_metadata(join, subscription))?;
         draft.bump_epoch(change.assign, image);
@@ -135,7 +137,8 @@ impl Groups {
     }
 
     fn try_sync_mixed(&self, step: &mut Step<'_>, request: &SyncGroupRequest) -> ResponseResult {
-        let (name, id) = (&request.group, &request.member);
+        let name = &request.group;
+        let id = &request.member;
         let consumer = self.consumer(name).ok_or(ErrorCode::UnknownMemberId)?;
         let (member, classic) =
             consumer.classic_member(id, request.instance.as_ref(), request.generation)?;
@@ -148,7 +151,8 @@ impl Groups {
         // A member that must revoke partitions receives its assignment first and rejoins afterward.
         let is_behind = consumer.target_epoch > member.current.epoch
             && member.current.state != MemberState::UnrevokedPartitions;
-        let (session, rebalance) = (classic.session_timeout, member.about.rebalance_timeout);
+        let session = classic.session_timeout;
+        let rebalance = member.about.rebalance_timeout;
         let response = SyncGroupResponse {
             error: ErrorCode::None,
             protocol_type: request.protocol_type.clone(),
@@ -180,11 +184,13 @@ impl Groups {
         step: &mut Step<'_>,
         request: &HeartbeatRequest,
     ) -> Result<ErrorCode, ErrorCode> {
-        let (name, id) = (&request.group, &request.member);
+        let name = &request.group;
+        let id = &request.member;
         let consumer = self.consumer(name).ok_or(ErrorCode::UnknownMemberId)?;
         let (member, classic) =
             consumer.classic_member(id, request.instance.as_ref(), request.generation)?;
-        let (session, rebalance) = (classic.session_timeout, member.about.rebalance_timeout);
+        let session = classic.session_timeout;
+        let rebalance = member.about.rebalance_timeout;
         let joins = consumer.can_advance(member);
         step.deadlines.set(Timer::Session(name.clone(), id.clone()), step.now() + session);
         if !joins {

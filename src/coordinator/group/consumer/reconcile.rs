@@ -78,8 +78,14 @@ fn next(
     if !revoking.is_empty() && holds(goal.owned, &revoking) {
         // KIP-1251: the member keeps its epoch while it revokes partitions, so that it can still
         // commit.
-        let (epoch, state) = (current.epoch, MemberState::UnrevokedPartitions);
-        return CurrentValue { epoch, previous_epoch, state, assigned, revoking };
+        let epoch = current.epoch;
+        return CurrentValue {
+            epoch,
+            previous_epoch,
+            state: MemberState::UnrevokedPartitions,
+            assigned,
+            revoking,
+        };
     }
     let mut state = MemberState::Stable;
     for partition in goal.target.iter().filter(|partition| is_target(partition)) {
@@ -93,8 +99,8 @@ fn next(
             state = MemberState::UnreleasedPartitions;
         }
     }
-    let (epoch, revoking) = (goal.target_epoch, Held::new());
-    let next = CurrentValue { epoch, previous_epoch, state, assigned, revoking };
+    let epoch = goal.target_epoch;
+    let next = CurrentValue { epoch, previous_epoch, state, assigned, revoking: Held::new() };
     // Keep the previous epoch if nothing else changed, to avoid writing a record.
     let kept = CurrentValue { previous_epoch: current.previous_epoch, ..next.clone() };
     if kept == *current { kept } else { next }
@@ -113,7 +119,8 @@ mod tests {
 
     fn at(epoch: i32, state: MemberState, assigned: &[i32], revoking: &[i32]) -> CurrentValue {
         let held = |list: &[i32]| set(list).into_iter().map(|at| (at, 1)).collect();
-        let (assigned, revoking) = (held(assigned), held(revoking));
+        let assigned = held(assigned);
+        let revoking = held(revoking);
         CurrentValue { epoch, previous_epoch: epoch, state, assigned, revoking }
     }
 
@@ -141,7 +148,8 @@ mod tests {
     #[test]
     fn member_revokes_before_it_receives_free_partitions() {
         use MemberState::{Stable, UnreleasedPartitions, UnrevokedPartitions};
-        let (none, both) = (set(&[]), set(&[0, 1]));
+        let none = set(&[]);
+        let both = set(&[0, 1]);
         let again = at(3, UnrevokedPartitions, &[0, 1], &[2]);
         // Columns: current state, target of epoch 5, owned, owned by others, expected state.
         let table = [
@@ -197,7 +205,8 @@ mod tests {
             ),
         ];
         for (from, target, owned, taken, expected) in table {
-            let (target, taken) = (set(target), set(taken));
+            let target = set(target);
+            let taken = set(taken);
             let mut next = step(&from, &target, owned, |at| !taken.contains(at));
             let previous = if next.epoch == from.epoch { from.previous_epoch } else { from.epoch };
             assert_eq!(next.previous_epoch, previous, "{from:?}");
@@ -210,7 +219,9 @@ mod tests {
     #[test]
     fn unsubscribed_partitions_are_revoked_without_a_new_target() {
         use MemberState::{Stable, UnrevokedPartitions};
-        let (target, both, none) = (set(&[0, 1]), set(&[0, 1]), set(&[]));
+        let target = set(&[0, 1]);
+        let both = set(&[0, 1]);
+        let none = set(&[]);
         let wants = &BTreeSet::new();
         let goal = |owned| ReconcileInput {
             target_epoch: 5,

@@ -62,8 +62,10 @@ impl ClassicValue {
         if !(0..=3).contains(&version) {
             return Err(Corrupt);
         }
-        let (protocol_type, generation) = (value.string()?, value.i32()?);
-        let (protocol, leader) = (value.nullable()?, value.nullable()?);
+        let protocol_type = value.string()?;
+        let generation = value.i32()?;
+        let protocol = value.nullable()?;
+        let leader = value.nullable()?;
         let since = if version >= 2 { Timestamp(value.i64()?) } else { Timestamp::NONE };
         let count = value.length()?;
         let members = (0..count).map(|_| ClassicMemberValue::decode(version, &mut value));
@@ -76,7 +78,8 @@ impl ClassicMemberValue {
     fn decode(version: i16, value: &mut Reader<'_>) -> Result<Self, Corrupt> {
         let member = value.string()?;
         let instance = if version >= 3 { value.nullable()? } else { None };
-        let (client_id, client_host) = (value.string()?, value.string()?);
+        let client_id = value.string()?;
+        let client_host = value.string()?;
         let rebalance_timeout = if version >= 1 { Some(read_timeout(value)?) } else { None };
         let session_timeout = read_timeout(value)?;
         Ok(ClassicMemberValue {

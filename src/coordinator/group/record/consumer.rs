@@ -210,8 +210,10 @@ impl MemberValue {
     }
 
     fn read(value: &mut Reader<'_>) -> Result<Self, Corrupt> {
-        let (instance, rack) = (value.compact_nullable()?, value.compact_nullable()?);
-        let (client_id, client_host) = (value.compact_string()?, value.compact_string()?);
+        let instance = value.compact_nullable()?;
+        let rack = value.compact_nullable()?;
+        let client_id = value.compact_string()?;
+        let client_host = value.compact_string()?;
         let count = value.compact_length()?;
         let topics = (0..count).map(|_| value.compact_string()).collect::<Result<_, _>>()?;
         let pattern = value.compact_nullable()?.filter(|pattern| !pattern.is_empty());
@@ -326,7 +328,8 @@ impl CurrentValue {
     }
 
     fn read(value: &mut Reader<'_>) -> Result<Self, Corrupt> {
-        let (epoch, previous_epoch) = (value.i32()?, value.i32()?);
+        let epoch = value.i32()?;
+        let previous_epoch = value.i32()?;
         Ok(CurrentValue {
             epoch,
             previous_epoch,

@@ -84,8 +84,9 @@ pub fn sync_response(response: Option<Response>) -> SyncGroupResponse {
 }
 
 pub fn heartbeat(member: &str, generation: i32) -> Request {
-    let (group, member, instance) = (GROUP.into(), member.into(), None);
-    Request::Heartbeat(HeartbeatRequest { group, generation, member, instance })
+    let group = GROUP.into();
+    let member = member.into();
+    Request::Heartbeat(HeartbeatRequest { group, generation, member, instance: None })
 }
 
 pub fn leave(member: &str, instance: Option<&str>) -> Request {
@@ -128,7 +129,8 @@ pub fn settle_in(rig: &mut Rig, members: i32) -> Vec<Arc<str>> {
     rig.pass(FIRST_ROUND);
     let responses: Vec<_> = sent.iter().map(|sent| join_response(rig.response(*sent))).collect();
     let ids: Vec<_> = responses.iter().map(|response| response.member.clone()).collect();
-    let (generation, leader) = (responses[0].generation, &responses[0].leader);
+    let generation = responses[0].generation;
+    let leader = &responses[0].leader;
     assert_eq!(ids[0], *leader);
     let lists: Vec<_> = (0..members).map(|index| [index]).collect();
     let parts: Vec<_> = ids.iter().zip(&lists).map(|(id, list)| (id, &list[..])).collect();

@@ -137,7 +137,8 @@ impl Rig {
     /// Sends a request and returns its number.
     pub fn send(&mut self, request: Request) -> u32 {
         self.next_number += 1;
-        let (number, request) = (self.next_number, Arc::new(request));
+        let number = self.next_number;
+        let request = Arc::new(request);
         let to: Requester = (ConnId::inbound(number.into()), CorrelationId(number));
         self.step(|coordinator, ctx, log, out| coordinator.request(ctx, log, to, &request, out));
         number

@@ -62,7 +62,8 @@ impl Client {
         };
         let response = rig.heartbeat(request);
         if !response.error.is_ok() {
-            (new.epoch, new.held) = (0, BTreeSet::new());
+            new.held = BTreeSet::new();
+            new.epoch = 0;
             return;
         }
         let (epoch, list) = consumer::summary(&response);
@@ -88,7 +89,8 @@ impl Client {
             }
             Client::New(new) => {
                 rig.heartbeat(consumer::unchanged(&new.id, -1));
-                (new.epoch, new.held) = (0, BTreeSet::new());
+                new.held = BTreeSet::new();
+                new.epoch = 0;
             }
         }
     }

@@ -179,7 +179,8 @@ fn the_member_transition_table_is_known() {
                     let numbers = |set: &Held| -> Vec<i32> {
                         set.keys().map(|(_, partition)| *partition).collect()
                     };
-                    let (has, revoking) = (numbers(&now.assigned), numbers(&now.revoking));
+                    let has = numbers(&now.assigned);
+                    let revoking = numbers(&now.revoking);
                     write!(line, "{:?}, epoch {}, has {has:?}", now.state, now.epoch).unwrap();
                     if !revoking.is_empty() {
                         write!(line, ", revoking {revoking:?}").unwrap();

@@ -33,7 +33,8 @@ fn the_reader_agrees_with_spring_boot() {
         return println!("skipped: run scripts/test-spring-config");
     };
     let number = |name| env::var(name).unwrap().parse::<u64>().unwrap();
-    let (first, count) = (number("SEEDLOG_SPRING_SEED"), number("SEEDLOG_SPRING_SETS"));
+    let first = number("SEEDLOG_SPRING_SEED");
+    let count = number("SEEDLOG_SPRING_SETS");
     let root = env::temp_dir().join(format!("seedlog-spring-{}", std::process::id()));
     let generate = |seed| if seed % 3 == 0 { super::edited(seed) } else { generate(seed) };
     let sets: BTreeMap<_, _> =
@@ -43,7 +44,8 @@ fn the_reader_agrees_with_spring_boot() {
     }
     let arguments = ["-XX:TieredStopAtLevel=1", "-cp", &class_path, "Effective"];
     assert!(Command::new("java").args(arguments).args(sets.keys()).status().unwrap().success());
-    let (mut values, mut different) = (0, 0);
+    let mut values = 0;
+    let mut different = 0;
     for (directory, application) in &sets {
         let real = fs::read_to_string(directory.join("effective.txt")).unwrap();
         let is_refused = real.starts_with("refused");

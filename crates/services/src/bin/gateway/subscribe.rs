@@ -47,7 +47,8 @@ impl Source {
         params: SubscribeParams,
         from: Option<Offset>,
     ) -> Result<Self, String> {
-        let (config, topic) = (&gateway.config, params.topic);
+        let config = &gateway.config;
+        let topic = params.topic;
         if let Some(group) = params.group {
             return Consumer::in_group(config, &group, &[topic.into()]).map(Source::Group);
         }

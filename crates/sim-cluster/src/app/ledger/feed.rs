@@ -65,7 +65,8 @@ impl LedgerFeed {
     /// Returns a spend or a transfer of at least half a funding. Two such requests use up a funding
     /// or overdraw it, often by a small amount.
     fn take(&self, rng: &mut dyn Draw) -> Action {
-        let (account, all) = (rng.under(self.accounts), self.funds);
+        let account = rng.under(self.accounts);
+        let all = self.funds;
         let more = u64::try_from(all / 2).expect("funds are positive");
         let over = if rng.chance(1, 2) { rng.under(2) } else { rng.under(more) + 1 };
         let amount = all / 2 + i64::try_from(over).expect("the amount fits i64");

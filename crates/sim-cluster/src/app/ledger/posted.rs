@@ -32,7 +32,8 @@ pub enum WrittenIn {
 impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = millis(self.at.since(Instant::ZERO));
-        let (seconds, rest) = (ms / 1_000, ms % 1_000);
+        let seconds = ms / 1_000;
+        let rest = ms % 1_000;
         match &self.written_in {
             WrittenIn::Store { by } => write!(f, "by {by} at {seconds}.{rest:03}s"),
             WrittenIn::Log { topic, partition, offset } => write!(

@@ -46,7 +46,8 @@ mod tests {
     fn every_value_round_trips() {
         for &format in ValueFormat::TYPED {
             let formats = formats(format);
-            let (account, amount) = ("a".to_owned(), i64::MIN);
+            let account = "a".to_owned();
+            let amount = i64::MIN;
             let actions = [
                 Action::Fund { account: account.clone(), amount },
                 Action::Spend { account: account.clone(), amount, funding: None },
@@ -60,8 +61,9 @@ mod tests {
                 assert_eq!(formats.requests.decode(Some(&bytes)), Ok(request), "{format:?}");
             }
             for (balance, funding) in [(None, None), (Some(-3), Some("f".to_owned()))] {
-                let (request, account) = ("q1".into(), account.clone());
-                let posting = Posting { request, account, delta: -1, balance, funding };
+                let account = account.clone();
+                let posting =
+                    Posting { request: "q1".into(), account, delta: -1, balance, funding };
                 let bytes = formats.postings.encode(&posting);
                 assert_eq!(formats.postings.decode(Some(&bytes)), Ok(posting), "{format:?}");
             }

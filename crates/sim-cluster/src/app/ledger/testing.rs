@@ -76,7 +76,8 @@ impl<I: Invariant> Harness<I> {
         value: Option<bytes::Bytes>,
     ) -> Result<(), String> {
         let topic = TopicName::from(topic);
-        let (offset, timestamp) = (Offset(self.offset), Timestamp(0));
+        let offset = Offset(self.offset);
+        let timestamp = Timestamp(0);
         let record = Record { offset, timestamp, key, value, headers: Vec::new() };
         self.offset += 1;
         let at = self.now();

@@ -278,8 +278,12 @@ mod tests {
         let mut claim = EachEndsOnce::new(topics(delivery));
         for (offset, (target, fails, time)) in (0..).zip(history) {
             if *target == "store" {
-                let (id, by) = ("m".into(), "x1".into());
-                let note = AppliedNote { id, by, overwrites: false, changes: [].into() };
+                let note = AppliedNote {
+                    id: "m".into(),
+                    by: "x1".into(),
+                    overwrites: false,
+                    changes: [].into(),
+                };
                 let note = Event::Application(Arc::new(ApplicationNote::Applied(note)));
                 claim.noted(&note, Instant::ZERO)?;
                 continue;

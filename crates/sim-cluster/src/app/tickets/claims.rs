@@ -59,8 +59,15 @@ impl InOrder {
             // A transaction processes the records of a partition in order.
             Delivery::ExactlyOnce => true,
         };
-        let (tickets, newest) = (BTreeMap::new(), BTreeMap::new());
-        InOrder { input, output, delivery, is_ordered, tickets, newest, judged: 0 }
+        InOrder {
+            input,
+            output,
+            delivery,
+            is_ordered,
+            tickets: BTreeMap::new(),
+            newest: BTreeMap::new(),
+            judged: 0,
+        }
     }
 
     fn received(&mut self, ticket: Ticket, visible: &Visible<'_>) {
@@ -160,7 +167,9 @@ mod tests {
         let values = |topic: &str| Values::new(topic, Format::json());
         let mut claim = InOrder::new(values("in"), values("out"), delivery, is_ordered);
         for (offset, (topic, key, id, order_id, data)) in (0..).zip(history) {
-            let (id, data, handled) = (id.to_string(), data.to_string(), *topic == "out");
+            let id = id.to_string();
+            let data = data.to_string();
+            let handled = *topic == "out";
             let ticket = Ticket { id, order_id: *order_id, data, fails: 0, handled };
             let record = Record {
                 offset: Offset(offset),

@@ -90,7 +90,8 @@ impl<'a> Fuzzer<'a> {
             Some(_) | None => self.protocols(member.generation),
         };
         let config = &self.view.scenario.broker;
-        let (min, max) = (config.group_min_session_timeout, config.group_max_session_timeout);
+        let min = config.group_min_session_timeout;
+        let max = config.group_max_session_timeout;
         let session = (min + self.millis(&[0, 300, 1_000])).min(max);
         let moment = Duration::from_millis(1);
         let common =
@@ -124,7 +125,8 @@ impl<'a> Fuzzer<'a> {
         if self.rng.chance(1, 40) {
             return Bytes::from_static(b"?");
         }
-        let (version, topics) = (self.rng.pick(&[0, 1, 2, 3]), self.subscription());
+        let version = self.rng.pick(&[0, 1, 2, 3]);
+        let topics = self.subscription();
         let mut out = Writer::new();
         out.i16(version);
         out.length(topics.len());

@@ -32,7 +32,9 @@ impl Fuzzer<'_> {
         let joins = member.generation == 0;
         let is_full = joins || self.rng.chance(1, 8);
         let mut includes = |of_8| is_full || self.rng.chance(of_8, 8);
-        let (has_timeout, has_topics, has_owned) = (includes(1), includes(1), includes(5));
+        let has_timeout = includes(1);
+        let has_topics = includes(1);
+        let has_owned = includes(5);
         let mut request = ConsumerGroupHeartbeatRequest {
             group,
             member: member.id,
@@ -79,8 +81,8 @@ impl Fuzzer<'_> {
             5 => request.rebalance_timeout = None,
             6 => request.subscribed_topics = None,
             7 => {
-                (request.subscribed_topics, request.subscribed_regex) =
-                    (None, Some(PATTERNS[0].into()))
+                request.subscribed_topics = None;
+                request.subscribed_regex = Some(PATTERNS[0].into());
             }
             8 => request.owned = None,
             _ => request.owned = Some(vec![Default::default()]),

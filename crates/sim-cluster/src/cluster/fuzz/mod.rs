@@ -58,7 +58,8 @@ pub fn request(number: u64, view: View<'_>) -> Request {
         4..=17 => (GROUPS[1], 26),
         _ => (GROUPS[0], 0),
     };
-    let (name, is_idle) = (Arc::from(name), name == GROUPS[2]);
+    let is_idle = name == GROUPS[2];
+    let name = Arc::from(name);
     match fuzzer.rng.below(32) {
         0 => fuzzer.topic(),
         1..=3 => fuzzer.describe(name),
@@ -157,7 +158,8 @@ impl<'a> Fuzzer<'a> {
 
     /// Creates, grows or deletes the fuzzing topic, or lists groups.
     fn topic(&mut self) -> Request {
-        let (name, timeout) = (TopicName::from(NAME), Duration::from_secs(1));
+        let name = TopicName::from(NAME);
+        let timeout = Duration::from_secs(1);
         let count = i32::try_from(self.view.partitions_of(&name).len()).unwrap_or(0);
         if count == 0 {
             let topics = vec![admin::CreatableTopic {

@@ -62,7 +62,8 @@ impl Fuzzer<'_> {
             member.id = self.rng.pick(&["".into(), "".into(), member.id]);
             member.instance = self.rng.pick(&[None, None, member.instance]);
         }
-        let (instance, generation) = (member.instance, member.generation);
+        let instance = member.instance;
+        let generation = member.generation;
         Committer { group, member: member.id, instance, generation }
     }
 

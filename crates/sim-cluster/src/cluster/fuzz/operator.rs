@@ -55,7 +55,8 @@ struct InFlight {
 
 impl InFlight {
     fn send(&self, conn: ConnId, out: &mut Effects) {
-        let (correlation, request) = (self.correlation, Arc::clone(&self.request));
+        let correlation = self.correlation;
+        let request = Arc::clone(&self.request);
         out.push(Effect::Send { conn, correlation, request });
     }
 }
@@ -112,7 +113,8 @@ impl Operator {
             }
         };
         self.sent += 1;
-        let (correlation, request) = (CorrelationId(self.sent), Arc::new(request));
+        let correlation = CorrelationId(self.sent);
+        let request = Arc::new(request);
         let until = now + self.setup.config.request_timeout;
         let in_flight = InFlight { call, key, correlation, request, until };
         let mut connections = self.connections.iter_mut();

@@ -27,7 +27,8 @@ impl<'a> Fuzzer<'a> {
         let id = self.or_invalid(common, &[IDS[2], IDS[2], ""]);
         let version = if id == IDS[0] { TransactionVersion::V1 } else { TransactionVersion::V2 };
         let (producer_id, producer_epoch) = self.session(id);
-        let (transactional_id, group) = (Arc::from(id), Arc::from(self.rng.pick(&GROUPS)));
+        let transactional_id = Arc::from(id);
+        let group = Arc::from(self.rng.pick(&GROUPS));
         match self.rng.below(20) {
             number if number < 10 && self.entry(id).is_none() => self.init(id),
             0..=2 => self.init(id),
@@ -75,7 +76,8 @@ impl<'a> Fuzzer<'a> {
     fn session(&mut self, id: &str) -> (ProducerId, ProducerEpoch) {
         let unknown = ProducerId(i64::MAX);
         let Some(entry) = self.entry(id) else { return (unknown, ProducerEpoch(0)) };
-        let (producer, epoch) = (entry.producer_id, entry.producer_epoch.0);
+        let producer = entry.producer_id;
+        let epoch = entry.producer_epoch.0;
         let last = self.view.scenario.broker.producer_epoch_max - 1;
         let (producer, epoch) = match self.rng.below(16) {
             0..=2 => (producer, (epoch - 1).max(0)),

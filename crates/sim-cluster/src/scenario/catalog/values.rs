@@ -52,7 +52,8 @@ pub(super) fn translate(
         warning: Some(format!("{reason}; {target}={value} is simulated instead")),
         ..set(value)
     };
-    let (lower, is_librdkafka) = (value.to_ascii_lowercase(), client == Some(Client::Librdkafka));
+    let lower = value.to_ascii_lowercase();
+    let is_librdkafka = client == Some(Client::Librdkafka);
     match (target, lower.as_str()) {
         ("acks", "-1") => set("all"),
         ("compression.type", "inherit") | ("group.remote.assignor", "") => Resolved::default(),

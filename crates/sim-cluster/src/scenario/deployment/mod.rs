@@ -381,7 +381,8 @@ impl Deployment {
                 }
             }
         }
-        let (given_name, written) = (name.to_owned(), value.to_owned());
+        let given_name = name.to_owned();
+        let written = value.to_owned();
         let Some((name, value)) = resolved.setting else { return Ok(()) };
         if let Err(expected) = validate(scope, name, &value) {
             return Err(at(entry, &format!("invalid value; expected {expected}")));

@@ -48,8 +48,8 @@ fn runs(found: &Found, path: &Path, module: &str) -> bool {
     let mut names =
         found.input.parts.iter().flatten().filter_map(|it| it.rsplit(' ').next()).chain(image);
     let built = build_directory.as_deref().or(found.input.parts.is_none().then_some(""));
-    let (built, path) =
-        (built.map(|it| normalized(&directory(&found.input).join(it))), normalized(path));
+    let built = built.map(|it| normalized(&directory(&found.input).join(it)));
+    let path = normalized(path);
     built.as_ref() == Some(&path)
         || built.is_none_or(|it| path.starts_with(&it) || it.starts_with(&path))
             && names.any(|name| {

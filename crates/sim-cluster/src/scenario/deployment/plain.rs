@@ -130,7 +130,8 @@ fn plain_scopes(file: &ConfigFile, client: Client) -> Vec<Scope> {
     let count = |section| plain_names(file).filter(|name| has(section, name)).count();
     let client_keys = plain_names(file).map(|name| prefix(name).1);
     let client_keys = client_keys.filter(|name| CLIENTS.iter().any(|it| has(*it, name))).count();
-    let (broker_keys, topic_keys) = (count(Section::Broker), count(Section::Topic));
+    let broker_keys = count(Section::Broker);
+    let topic_keys = count(Section::Topic);
     let base_name = file_name(file);
     let is_named = |words: &[&str]| words.iter().any(|word| base_name.contains(word));
     if topic_keys > client_keys && (topic_keys, is_named(&["topic"])) > (broker_keys, false) {

@@ -181,7 +181,8 @@ impl Deployment {
             builder.consumer();
         }
         let name = |client: Option<Client>| Value::from(client.unwrap_or(Client::Java).name());
-        let (producer, consumer) = (self.clients.producer, self.clients.consumer);
+        let producer = self.clients.producer;
+        let consumer = self.clients.consumer;
         let client = match (name(producer), name(consumer)) {
             (one, other) if one == other => one,
             (one, other) => table([("producer", one), ("consumer", other)]).into(),
@@ -352,7 +353,8 @@ impl Builder<'_> {
 
     /// Assumes the usual production value if no file describes the brokers.
     fn min_insync_replicas(&mut self, topic: &Topic, brokers: u32) {
-        let (deployment, name) = (self.deployment, "min.insync.replicas");
+        let deployment = self.deployment;
+        let name = "min.insync.replicas";
         if deployment.topic_config(&topic.name).contains_key(name)
             || deployment.given(&Scope::Broker, name).is_some()
         {

@@ -80,7 +80,9 @@ pub fn probe_clone(server: &Server, at: StepView<'_>, cx: &mut CheckContext<'_>)
     let focuses = [Focus::ControllerRequests, Focus::Shutdown, Focus::Fetches, Focus::Transactions];
     let has_transactions = requests::has_transactions(at.broker);
     let focus = focuses[rng.index(if has_transactions { 7 } else { 4 }).min(3)];
-    let (broker, server, requests) = (at.broker.clone(), server.clone(), at.requests.clone());
+    let broker = at.broker.clone();
+    let server = server.clone();
+    let requests = at.requests.clone();
     let mut probe = Probe { broker, server, requests, focus, now: at.step.now, rng };
     let name = format!("a clone of {}, probed with fuzzed inputs,", cx.name);
     let cx = &mut CheckContext {
@@ -89,7 +91,8 @@ pub fn probe_clone(server: &Server, at: StepView<'_>, cx: &mut CheckContext<'_>)
         obligations: &mut PendingObligations::default(),
     };
     for number in 0..INPUTS {
-        let (input, out) = (probe.draw(number), &mut Effects::new());
+        let input = probe.draw(number);
+        let out = &mut Effects::new();
         probe.broker.step(probe.now, input.clone(), out);
         probe.broker.check();
         let mut step = Step::new(at.step.scenario, probe.now, &input, out.as_slice(), false);

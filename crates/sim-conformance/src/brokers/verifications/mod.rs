@@ -66,7 +66,8 @@ impl Verification {
         {
             self.on_response(reply, at);
         } else if reply.is_some() || self.attempt.is_lost(links) {
-            (self.attempt, self.until) = (Attempt::Over, Some(at.now()));
+            self.attempt = Attempt::Over;
+            self.until = Some(at.now());
         }
         if at.is_woken() && self.until.is_some_and(|until| until <= at.now()) {
             let verdict = Some(ErrorCode::NotEnoughReplicas);
@@ -107,7 +108,8 @@ impl Verification {
     }
 
     fn complete(&mut self, at: StepView<'_>) {
-        (self.attempt, self.until) = (Attempt::Over, None);
+        self.attempt = Attempt::Over;
+        self.until = None;
         let Request::Produce(produce) = &*self.request else { return };
         // Drop the partitions that moved off this broker in the meantime.
         self.txn_write.parts.retain(|part| {
@@ -144,7 +146,10 @@ impl Verification {
                 Some(to) => {
                     is_allowed = self.attempt.postpone(to, Purpose::Verifications, at, links)
                 }
-                None => (self.attempt, self.until) = (Attempt::again(at), Some(at.now())),
+                None => {
+                    self.attempt = Attempt::again(at);
+                    self.until = Some(at.now());
+                }
             }
         }
         is_allowed && self.attempt.is_timed(at) && self.until.is_none_or(|until| at.wakes_by(until))
@@ -181,7 +186,8 @@ impl Verifications {
         }
         for (seq, sent) in at.requests.responses(at.step) {
             let Some(write) = self.waiting.iter().find(|it| it.seq == seq) else { continue };
-            let (reply, parts) = (sent.response, &write.txn_write.parts);
+            let reply = sent.response;
+            let parts = &write.txn_write.parts;
             let is_valid =
                 write.until.is_none() && parts.iter().all(|part| part.is_reported(reply));
             rule!(
@@ -211,8 +217,10 @@ impl Verifications {
                 self.waiting.iter_mut().for_each(|verification| verification.on_marker(marker, at));
             }
         } else if let Some(txn_write) = TxnWrite::of(request, at.broker) {
-            let (request, since) = (Arc::clone(request), at.now());
-            let (attempt, until) = (Attempt::Scheduled(since), Some(since + VERIFICATION_TIMEOUT));
+            let request = Arc::clone(request);
+            let since = at.now();
+            let attempt = Attempt::Scheduled(since);
+            let until = Some(since + VERIFICATION_TIMEOUT);
             self.waiting.push(Verification { seq, request, txn_write, attempt, since, until });
         }
     }

@@ -91,7 +91,8 @@ impl Member {
         if let (MemberStage::Assigning(members), false) = (&self.stage, view.is_behind) {
             let counts = self.counts(view);
             let assigned = self.strategy().map(|it| assignments::assign(it, members, &counts));
-            (self.stage, self.round.counts) = (MemberStage::Joined(assigned), Some(counts));
+            self.stage = MemberStage::Joined(assigned);
+            self.round.counts = Some(counts);
         }
     }
 
@@ -127,14 +128,14 @@ impl Member {
         ctx: &mut ClientContext<'_, '_>,
     ) -> bool {
         let identity = self.named();
-        let (names, generation) =
-            ((&identity.group, &identity.member, &identity.instance), identity.generation);
+        let names = (&identity.group, &identity.member, &identity.instance);
+        let generation = identity.generation;
         match &*flight.request {
             Request::JoinGroup(it) => {
                 self.round.retry.tries("JoinGroup", ctx);
                 let may_join = self.stage == MemberStage::Out && self.ownership.is_settled();
-                (self.stage, self.heartbeat_in_flight) =
-                    (MemberStage::Joining(flight.correlation), None);
+                self.stage = MemberStage::Joining(flight.correlation);
+                self.heartbeat_in_flight = None;
                 self.round.must_rejoin = false;
                 let protocols = [(self.assignor().into(), self.subscription().write(3))];
                 may_join
@@ -199,7 +200,8 @@ impl Member {
         }
         match (response, error) {
             (Some(Response::JoinGroup(it)), ErrorCode::MemberIdRequired) => {
-                (self.stage, self.id) = (MemberStage::Out, Arc::clone(&it.member));
+                self.stage = MemberStage::Out;
+                self.id = Arc::clone(&it.member);
             }
             (Some(Response::JoinGroup(it)), ErrorCode::None) => self.has_joined(it, view, ctx),
             (Some(Response::SyncGroup(it)), ErrorCode::None) => {
@@ -207,7 +209,8 @@ impl Member {
                 return true;
             }
             (_refused, _) => {
-                (self.stage, self.heartbeat_in_flight) = (MemberStage::Out, None);
+                self.stage = MemberStage::Out;
+                self.heartbeat_in_flight = None;
                 self.round.retry.failed(ctx);
                 if is_transient(error) {
                     self.round.claimed_until = self.round.holds_since;
@@ -237,8 +240,8 @@ impl Member {
         if missed_rebalance && claims && !response.leader.is_empty() {
             return self.loses_membership(ErrorCode::IllegalGeneration);
         }
-        (self.generation, self.round.claimed_until) =
-            (response.generation, Some(response.generation));
+        self.generation = response.generation;
+        self.round.claimed_until = Some(response.generation);
         self.heartbeats = Retry::at(ctx.now + ctx.settings.consumer.heartbeat_interval);
         self.round.retry = Retry::at(ctx.now);
         let leads = response.leader == response.member;
@@ -280,7 +283,9 @@ impl Member {
         self.ownership.loses();
         self.stage =
             if loses_membership(error) { MemberStage::Out } else { MemberStage::Failed(error) };
-        (self.generation, self.round.holds_since, self.heartbeat_in_flight) = (-1, None, None);
+        self.generation = -1;
+        self.round.holds_since = None;
+        self.heartbeat_in_flight = None;
         if error != ErrorCode::IllegalGeneration {
             self.id = Arc::default();
         }

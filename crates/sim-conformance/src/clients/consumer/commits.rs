@@ -54,9 +54,11 @@ impl Consumer {
                 _ => LeaderEpoch::NONE,
             };
         }
-        let (losses, retry) = (self.member.ownership.losses, Retry::default());
-        let (positions, sent_by, is_in_doubt) = (all, None, false);
-        let commit = Commit { call, positions, losses, until, retry, sent_by, is_in_doubt };
+        let losses = self.member.ownership.losses;
+        let retry = Retry::default();
+        let positions = all;
+        let commit =
+            Commit { call, positions, losses, until, retry, sent_by: None, is_in_doubt: false };
         self.commits.push_back(commit);
     }
 
@@ -120,7 +122,9 @@ impl Consumer {
     pub(super) fn sends_commit(&mut self, request: &OffsetCommitRequest) -> bool {
         let mut by = self.member.named();
         if !self.member.is_subscribed() {
-            (by.member, by.instance, by.generation) = (Arc::default(), None, -1);
+            by.member = Arc::default();
+            by.instance = None;
+            by.generation = -1;
         }
         let Some(first) = self.commits.front_mut() else { return false };
         first.sent_by = Some(by.clone());

@@ -65,7 +65,8 @@ impl Member {
     pub(super) fn reconciles(&mut self, view: &View) {
         let target = self.reports.target.as_ref().filter(|_| self.ownership.is_settled());
         let Some(target) = target else { return };
-        let (mut named, mut ids) = (Partitions::new(), BTreeMap::new());
+        let mut named = Partitions::new();
+        let mut ids = BTreeMap::new();
         for (id, partitions) in target {
             let Some(name) = self.name(*id, view) else { continue };
             named.extend(partitions.iter().map(|at| (name.clone(), *at)));
@@ -107,7 +108,8 @@ impl Member {
     /// Records a heartbeat, and returns whether it has the expected fields.
     pub(super) fn on_heartbeat_request(&mut self, flight: &InFlight, is_confirmed: bool) -> bool {
         let Request::ConsumerGroupHeartbeat(heartbeat) = &*flight.request else { return false };
-        let (topics, owned) = (self.topics.clone(), self.ownership.owned.clone());
+        let topics = self.topics.clone();
+        let owned = self.ownership.owned.clone();
         let report = Report { epoch: self.generation, topics, owned, unowned: self.unowned() };
         let has_all = heartbeat.rebalance_timeout.is_some();
         let checks = self.reports.partial_heartbeats >= MAX_INCREMENTAL_HEARTBEATS
@@ -124,8 +126,8 @@ impl Member {
             && heartbeat.owned == owned.then(|| self.by_id(&report))
             && heartbeat.member_epoch == self.generation
             && (self.id.is_empty() || heartbeat.member == self.id);
-        (self.id, self.heartbeat_in_flight) =
-            (Arc::clone(&heartbeat.member), Some(flight.correlation));
+        self.id = Arc::clone(&heartbeat.member);
+        self.heartbeat_in_flight = Some(flight.correlation);
         self.reports.partial_heartbeats =
             if has_all { 0 } else { self.reports.partial_heartbeats + 1 };
         self.reports.checked = checks.then(|| self.by_id(&report));
@@ -154,7 +156,8 @@ impl Member {
             return false;
         }
         let sent = self.reports.sent.take().filter(|_| error.is_ok());
-        (self.reports.acknowledged, self.reports.has_new_coordinator) = (sent, false);
+        self.reports.acknowledged = sent;
+        self.reports.has_new_coordinator = false;
         if let (Some(Response::ConsumerGroupHeartbeat(it)), true) = (response, error.is_ok()) {
             self.stage = MemberStage::Stable;
             self.heartbeats =
@@ -171,7 +174,8 @@ impl Member {
             let rejoins =
                 matches!(error, ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch);
             self.stage = if rejoins { MemberStage::Out } else { MemberStage::Failed(error) };
-            (self.generation, self.heartbeats) = (0, Retry::at(ctx.now));
+            self.generation = 0;
+            self.heartbeats = Retry::at(ctx.now);
             self.reports = Reports::default();
             self.ownership.loses();
         }

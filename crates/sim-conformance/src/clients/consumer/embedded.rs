@@ -117,7 +117,8 @@ fn put_user_data(bytes: &mut Vec<u8>, data: Option<&[u8]>) {
 }
 
 fn written(partitions: &Partitions) -> Vec<u8> {
-    let (all, mut bytes): (Vec<_>, _) = (partitions.iter().collect(), Vec::new());
+    let all: Vec<_> = partitions.iter().collect();
+    let mut bytes = Vec::new();
     let topics = all.chunk_by(|one, other| one.0 == other.0);
     put_count(&mut bytes, topics.clone().count());
     for topic in topics {

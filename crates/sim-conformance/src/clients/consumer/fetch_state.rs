@@ -97,13 +97,12 @@ impl FetchPosition {
 
 impl FetchState {
     pub fn new(position: FetchPosition) -> Self {
-        let (retry, fetched) = (Retry::default(), VecDeque::new());
         FetchState {
             position,
             is_paused: false,
             in_flight: None,
-            retry,
-            fetched,
+            retry: Retry::default(),
+            fetched: VecDeque::new(),
             since: None,
             read_replica: None,
         }
@@ -159,7 +158,9 @@ impl FetchState {
     pub fn fills(&mut self, mut next: Offset, fetched: &FetchedPartition, config: &ConsumerConfig) {
         let hides_aborted = config.isolation_level == IsolationLevel::ReadCommitted;
         let mut upcoming: Vec<_> = fetched.aborted.iter().filter(|_| hides_aborted).collect();
-        let (mut aborting, mut has_batches, before) = (BTreeSet::new(), false, self.position);
+        let mut aborting = BTreeSet::new();
+        let mut has_batches = false;
+        let before = self.position;
         for batch in fetched.records.chunks().iter().flat_map(record::batches) {
             let checked = batch.and_then(|(header, bytes)| {
                 let is_checked = config.check_crcs && header.last_offset() >= next;
@@ -178,7 +179,8 @@ impl FetchState {
                 aborting.remove(&header.producer_id);
             }
             let is_aborted = header.is_transactional() && aborting.contains(&header.producer_id);
-            let (end, epoch) = (header.last_offset().next(), header.leader_epoch);
+            let end = header.last_offset().next();
+            let epoch = header.leader_epoch;
             if !header.is_control() && !is_aborted {
                 self.opens(next, &header, &bytes);
             } else if self.fetched.is_empty() {
@@ -188,7 +190,8 @@ impl FetchState {
             } else {
                 self.fetched.push_back(Buffered::Open(None, end, epoch));
             }
-            (next, has_batches) = (end, true);
+            next = end;
+            has_batches = true;
         }
     }
 
@@ -202,7 +205,8 @@ impl FetchState {
             Err(error) => return self.fetched.push_back(Buffered::Sealed(error.code())),
         };
         records.retain(|it| it.offset >= next);
-        let (last, epoch) = (records.pop(), header.leader_epoch);
+        let last = records.pop();
+        let epoch = header.leader_epoch;
         for record in records {
             let after = record.offset.next();
             self.fetched.push_back(Buffered::Open(Some(record), after, epoch));

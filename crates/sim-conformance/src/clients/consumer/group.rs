@@ -78,7 +78,8 @@ impl Consumer {
     pub(super) fn advance_group(&mut self, now: Instant) {
         if let Some(leaving) = &mut self.leaving {
             if !leaving.has_left && (self.commits.is_empty() || leaving.until <= now) {
-                (leaving.has_left, self.leave_request) = (true, self.member.unsubscribes());
+                leaving.has_left = true;
+                self.leave_request = self.member.unsubscribes();
                 leaving.until = if self.leave_request.is_some() { leaving.until } else { now };
             }
             if let Some(leaving) = self.leaving.take_if(|it| it.until <= now) {
@@ -168,8 +169,11 @@ impl Consumer {
         flight: &InFlight,
         ctx: &mut ClientContext<'_, '_>,
     ) {
-        let (request, node, now) = (&*flight.request, flight.node, ctx.now);
-        let (name, early) = (request.api().name(), Bound::Earliest);
+        let request = &*flight.request;
+        let node = flight.node;
+        let now = ctx.now;
+        let name = request.api().name();
+        let early = Bound::Earliest;
         if let Request::FindCoordinator(_) = request {
             let is_needed = has_passed(self.next_deadline(early), now);
             let coordinator = &mut self.coordinator;
@@ -179,7 +183,8 @@ impl Consumer {
                 "sent an unnecessary {name}"
             );
             coordinator.lookups.tries(name, ctx);
-            (coordinator.found, coordinator.is_in_flight) = (None, true);
+            coordinator.found = None;
+            coordinator.is_in_flight = true;
             return;
         }
         let coordinator = &mut self.coordinator;
@@ -188,8 +193,9 @@ impl Consumer {
             coordinator.found == Some(node),
             "sent {name} to b{node}, which is not the coordinator that it looked up"
         );
-        (coordinator.line, coordinator.is_reached, coordinator.may_have_failed) =
-            (Some((flight.conn, node)), true, false);
+        coordinator.line = Some((flight.conn, node));
+        coordinator.is_reached = true;
+        coordinator.may_have_failed = false;
         let is_right = if let Request::OffsetCommit(it) = request {
             has_passed(self.commit_deadline(early), now) && self.sends_commit(it)
         } else if let Request::OffsetFetch(it) = request {
@@ -212,7 +218,8 @@ impl Consumer {
         reply: Reply<'_>,
         ctx: &ClientContext<'_, '_>,
     ) {
-        let (request, node) = (&*to.request, to.node);
+        let request = &*to.request;
+        let node = to.node;
         if let Request::FindCoordinator(_) = request {
             return self.finds(reply, ctx);
         } else if let Request::OffsetCommit(_) = request {
@@ -241,8 +248,10 @@ impl Consumer {
         if let (Some(Response::FindCoordinator(response)), true) = (response, error.is_ok())
             && let Some(it) = response.coordinators.first().filter(|it| it.node != NodeId::NONE)
         {
-            (coordinator.found, coordinator.lookups) = (Some(it.node), Retry::default());
-            (coordinator.is_reached, coordinator.may_have_failed) = (true, false);
+            coordinator.found = Some(it.node);
+            coordinator.lookups = Retry::default();
+            coordinator.is_reached = true;
+            coordinator.may_have_failed = false;
             if let Some(endpoint) = &it.endpoint {
                 self.view.brokers.entry(it.node).or_insert_with(|| endpoint.clone());
             }
@@ -256,7 +265,9 @@ impl Consumer {
     }
 
     pub(super) fn check_group_progress(&self, ctx: &mut ClientContext<'_, '_>) {
-        let (coordinator, late, now) = (&self.coordinator, Bound::Latest, ctx.now);
+        let coordinator = &self.coordinator;
+        let late = Bound::Latest;
+        let now = ctx.now;
         self.check_commit_progress(ctx);
         self.lookups.iter().for_each(|it| ctx.must_wake_by(it.until, "time out an offset lookup"));
         match (self.leaving, self.member.poll_by) {

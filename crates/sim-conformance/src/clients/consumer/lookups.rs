@@ -42,7 +42,8 @@ fn given(offset: Option<&FetchedOffset>) -> Result<&FetchedOffset, ErrorCode> {
 
 impl Consumer {
     pub(super) fn looks_up(&mut self, call: CallId, partitions: &[Partition], now: Instant) {
-        let (partitions, until) = (partitions.to_vec(), now + self.config.api_timeout);
+        let partitions = partitions.to_vec();
+        let until = now + self.config.api_timeout;
         self.lookups.push(Lookup {
             call,
             partitions,
@@ -74,12 +75,14 @@ impl Consumer {
         it: &OffsetFetchRequest,
         now: Instant,
     ) -> bool {
-        let (identity, correlation) = (self.member.named(), by.correlation);
+        let identity = self.member.named();
+        let correlation = by.correlation;
         let has_epoch = !self.member.is_classic() && self.member.is_member();
         let is_for = |all: &[Partition]| {
             let all = all.iter().map(|(topic, at)| (TopicRef::Name(topic.clone()), *at));
             let member = has_epoch.then(|| (identity.member.clone(), identity.generation));
-            let (group, partitions) = (identity.group.clone(), Some(all.collect()));
+            let group = identity.group.clone();
+            let partitions = Some(all.collect());
             // KIP-447: a transaction of the previous owner may still commit an offset.
             it.require_stable && it.groups == [OffsetFetchGroup { group, member, partitions }]
         };
@@ -112,7 +115,8 @@ impl Consumer {
         let lookup = &mut self.lookups[index];
         let position = |key: &Partition| {
             let found = given(offsets?.iter().find(|it| is_for(it, key)))?;
-            let (is_some, (topic, partition)) = (found.offset != Offset::NONE, key.clone());
+            let is_some = found.offset != Offset::NONE;
+            let (topic, partition) = key.clone();
             let leader_epoch = if is_some { found.leader_epoch } else { LeaderEpoch::NONE };
             let metadata = found.metadata.clone().filter(|_| is_some);
             Ok(Position { topic, partition, offset: found.offset, leader_epoch, metadata })

@@ -105,7 +105,8 @@ impl Member {
             self.begins(MemberStage::Out);
             self.poll_by = Some(now + self.config.max_poll_interval);
         }
-        (self.topics, self.subscriptions) = (topics, self.subscriptions + 1);
+        self.topics = topics;
+        self.subscriptions = self.subscriptions + 1;
     }
 
     pub fn unsubscribes(&mut self) -> Option<LeaveRequest> {
@@ -131,7 +132,8 @@ impl Member {
 
     pub fn is_polled(&mut self) {
         self.ownership.is_polled();
-        (self.poll_by, self.silent) = (None, None);
+        self.poll_by = None;
+        self.silent = None;
         if self.stage == MemberStage::Inactive && self.is_subscribed() {
             self.begins(MemberStage::Out);
         }
@@ -198,6 +200,7 @@ impl Member {
 
     /// Sets the owned partitions to exactly `partitions`.
     pub fn set_owned(&mut self, partitions: Partitions) {
-        (self.ownership.owned, self.ownership.unreported) = (partitions, Some(self.named()));
+        self.ownership.unreported = Some(self.named());
+        self.ownership.owned = partitions;
     }
 }

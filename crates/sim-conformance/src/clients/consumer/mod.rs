@@ -112,7 +112,8 @@ impl Consumer {
     /// Applies a call, and returns its outcome if it completes immediately.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other calls are not consumer calls")]
     fn called(&mut self, id: CallId, op: &Op, now: Instant) -> Result<Option<Outcome>, ErrorCode> {
-        let (has_group, done) = (self.member.group.is_some(), |()| Some(Outcome::Done));
+        let has_group = self.member.group.is_some();
+        let done = |()| Some(Outcome::Done);
         if self.is_closed || self.leaving.is_some_and(|it| it.closes) {
             return Err(ErrorCode::InvalidRequest);
         }

@@ -61,13 +61,15 @@ impl Ownership {
 
     pub fn releases(&mut self) {
         if let Some((revoked, _)) = self.revoked.take() {
-            (self.owned, self.known) = (&self.owned - &revoked, &self.known - &revoked);
+            self.owned = &self.owned - &revoked;
+            self.known = &self.known - &revoked;
         }
     }
 
     /// Marks all partitions as lost, except those already reported to the application as revoked.
     pub fn loses(&mut self) {
-        let (mut lost, mut may_work) = (&self.lost | &self.known, self.may_work);
+        let mut lost = &self.lost | &self.known;
+        let mut may_work = self.may_work;
         if let Some((revoked, state @ (Revocation::Reported | Revocation::Released))) =
             &self.revoked
         {

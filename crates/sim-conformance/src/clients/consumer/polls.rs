@@ -70,7 +70,8 @@ impl Consumer {
             return self.failure();
         }
         let mut order: Vec<_> = self.readings.iter_mut().collect();
-        let (first, mut taken) = (self.rotation % order.len(), Vec::new());
+        let first = self.rotation % order.len();
+        let mut taken = Vec::new();
         order.rotate_left(first);
         for (partition, reading) in order.into_iter().filter(|(_, it)| !it.is_paused) {
             let before = taken.len();

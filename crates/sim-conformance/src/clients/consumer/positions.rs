@@ -96,7 +96,8 @@ impl Consumer {
 
     /// Checks that a request to a leader covers all partitions that are due for that leader.
     pub(super) fn on_leader_request(&mut self, flight: &InFlight, ctx: &mut ClientContext<'_, '_>) {
-        let (api, sent) = (flight.request.api(), parts(&flight.request));
+        let api = flight.request.api();
+        let sent = parts(&flight.request);
         let mut expected = Vec::new();
         for (partition, reading) in &mut self.readings {
             let Some(((node, epoch), id)) = self.view.leader(partition) else { continue };
@@ -139,7 +140,8 @@ impl Consumer {
         reason = "the other responses do not come from a leader"
     )]
     pub(super) fn leader_ended(&mut self, reply: Reply<'_>, ctx: &ClientContext<'_, '_>) {
-        let (view, config) = (&mut self.view, &*self.config);
+        let view = &mut self.view;
+        let config = &*self.config;
         for (key, it) in &mut self.readings {
             let Some(sent) = it.in_flight.take_if(|it| it.correlation == reply.of) else {
                 continue;

@@ -90,8 +90,10 @@ impl View {
     /// Sets the watched topics. A new topic triggers an immediate refresh.
     pub fn watches(&mut self, topics: BTreeSet<TopicName>) {
         if !topics.is_subset(&self.watched) {
-            (self.is_behind, self.has_unrequested) = (true, true);
-            (self.is_fresh, self.pause) = (false, Retry::default());
+            self.is_behind = true;
+            self.has_unrequested = true;
+            self.is_fresh = false;
+            self.pause = Retry::default();
         }
         self.watched = topics;
     }
@@ -113,8 +115,10 @@ impl View {
         let topics = Some(self.watched.iter().cloned().map(TopicRef::Name).collect());
         let is_right = *request == MetadataRequest { topics, allow_auto_topic_creation: false };
         must!(ctx, is_right, "requested metadata for the wrong set of topics");
-        (self.is_fresh, self.may_be_stale) = (true, false);
-        (self.is_in_flight, self.has_unrequested) = (true, false);
+        self.is_fresh = true;
+        self.may_be_stale = false;
+        self.is_in_flight = true;
+        self.has_unrequested = false;
         self.line = Some((flight.conn, flight.node));
     }
 
@@ -136,7 +140,8 @@ impl View {
     fn learns(&mut self, response: &MetadataResponse) -> bool {
         let brokers = response.brokers.iter().map(|it| (it.node, it.endpoint.clone())).collect();
         let mut is_changed = self.brokers != brokers || self.controller != response.controller;
-        (self.brokers, self.controller) = (brokers, response.controller);
+        self.brokers = brokers;
+        self.controller = response.controller;
         for info in &response.topics {
             is_changed |= info.name.as_ref().is_some_and(|name| self.learns_topic(name, info));
         }

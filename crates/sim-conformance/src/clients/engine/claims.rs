@@ -92,7 +92,8 @@ impl Engine {
             if is_allowed && expected.is_due(self.claims.not_before) {
                 let scopes = pending.iter().map(|it| Arc::clone(&it.fence.scope)).collect();
                 expected.calls(Command::Store(Purpose::Tokens, StoreRequest::Tokens { scopes }));
-                (self.claims.stage, self.claims.pending) = (ClaimStage::Calling, pending);
+                self.claims.stage = ClaimStage::Calling;
+                self.claims.pending = pending;
             }
         }
     }

@@ -31,7 +31,8 @@ impl Commits {
     }
 
     pub fn must_rewind(&mut self) {
-        (self.rewind, self.seeks) = (Some(Instant::ZERO), 0);
+        self.rewind = Some(Instant::ZERO);
+        self.seeks = 0;
     }
 
     pub fn on_seek_done(&mut self) {
@@ -40,8 +41,8 @@ impl Commits {
 
     pub fn sends(&mut self, reached: Vec<OwnedOffset>, expected: &mut Expectation<'_>) {
         let positions = reached.iter().map(|(it, _, offset)| position(it, *offset)).collect();
-        (self.is_in_flight, self.not_before) =
-            (true, expected.now + expected.app.config.commit_interval);
+        self.is_in_flight = true;
+        self.not_before = expected.now + expected.app.config.commit_interval;
         expected.calls(Command::Consumer(Purpose::Commit(reached), Op::Commit(Some(positions))));
     }
 }
@@ -115,8 +116,8 @@ impl Engine {
             state.held.retain(|it| expected.commits_first() && Some(it.offset) < state.committed);
             if !expected.commits_first() {
                 self.ownerships += 1;
-                (state.ownership, state.is_restored) =
-                    (self.ownerships, expected.changelog().is_none());
+                state.ownership = self.ownerships;
+                state.is_restored = expected.changelog().is_none();
             }
         }
     }
@@ -132,7 +133,8 @@ impl Engine {
             return;
         }
         for found in positions.iter() {
-            let (topic, partition) = (found.topic.clone(), found.partition);
+            let topic = found.topic.clone();
+            let partition = found.partition;
             let Some(state) = self.partitions.get_mut(&(topic.clone(), partition)) else {
                 continue;
             };

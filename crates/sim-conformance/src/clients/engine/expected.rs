@@ -58,8 +58,16 @@ impl AppAction {
 
 impl<'a> Expectation<'a> {
     pub fn new(app: &'a AppTable, now: Instant, entry: &'a Entry) -> Self {
-        let (commands, actions) = (Vec::new(), Vec::new());
-        Expectation { app, now, entry, commands, actions, wake: None, is_fenced: false, read: 0 }
+        Expectation {
+            app,
+            now,
+            entry,
+            commands: Vec::new(),
+            actions: Vec::new(),
+            wake: None,
+            is_fenced: false,
+            read: 0,
+        }
     }
 
     pub fn calls(&mut self, command: Command) {
@@ -142,8 +150,14 @@ fn first_difference<'t, T: PartialEq>(a: &'t [T], b: &'t [T]) -> (Option<&'t T>,
 /// Builds a position as the application passes it to its clients, which add the leader epoch.
 pub fn position(key: &Partition, offset: Offset) -> Position {
     let (topic, partition) = key;
-    let (topic, leader_epoch) = (topic.clone(), LeaderEpoch::NONE);
-    Position { topic, partition: *partition, offset, leader_epoch, metadata: None }
+    let topic = topic.clone();
+    Position {
+        topic,
+        partition: *partition,
+        offset,
+        leader_epoch: LeaderEpoch::NONE,
+        metadata: None,
+    }
 }
 
 pub fn store_response(outcome: &Outcome) -> Option<&StoreResponse> {

@@ -38,7 +38,8 @@ impl Membership {
     }
 
     pub fn subscribed(&mut self, is_done: bool, expected: &Expectation<'_>) {
-        (self.is_calling, self.is_subscribed) = (false, is_done);
+        self.is_calling = false;
+        self.is_subscribed = is_done;
         if !is_done {
             self.not_before = expected.later();
         }
@@ -47,7 +48,8 @@ impl Membership {
 
 impl Engine {
     pub(super) fn polls(&mut self, expected: &mut Expectation<'_>) {
-        let (membership, config) = (&mut self.membership, &expected.app.config);
+        let membership = &mut self.membership;
+        let config = &expected.app.config;
         if !membership.is_subscribed || membership.is_calling || membership.revoked.is_some() {
             return;
         }
@@ -68,7 +70,8 @@ impl Engine {
     }
 
     pub(super) fn polled(&mut self, outcome: &Outcome, expected: &mut Expectation<'_>) {
-        (self.membership.is_calling, self.membership.polled) = (false, expected.now);
+        self.membership.is_calling = false;
+        self.membership.polled = expected.now;
         if let Outcome::Polled(records) = outcome {
             return self.receives(records, expected);
         }
@@ -118,8 +121,8 @@ impl Engine {
                 }
                 for partition in new {
                     self.ownerships += 1;
-                    let (ownership, is_restored) =
-                        (self.ownerships, expected.changelog().is_none());
+                    let ownership = self.ownerships;
+                    let is_restored = expected.changelog().is_none();
                     let state =
                         PartitionState { ownership, is_restored, ..PartitionState::default() };
                     self.partitions.insert(partition.clone(), state);

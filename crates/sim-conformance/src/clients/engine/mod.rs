@@ -182,8 +182,8 @@ impl Engine {
             Some(counters)
         });
         let compared = |it: Counters| [it.received, it.published, it.paused, it.busiest];
-        let (noted, modeled) =
-            (compared(noted.unwrap_or_default()), compared(std::mem::take(&mut self.counters)));
+        let noted = compared(noted.unwrap_or_default());
+        let modeled = compared(std::mem::take(&mut self.counters));
         must!(
             ctx,
             noted == modeled,

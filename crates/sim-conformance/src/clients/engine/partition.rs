@@ -90,7 +90,8 @@ impl PartitionState {
         capacity: usize,
         expected: &mut Expectation<'_>,
     ) -> Vec<Offset> {
-        let (mut found, mut taken) = (Vec::new(), BTreeSet::new());
+        let mut found = Vec::new();
+        let mut taken = BTreeSet::new();
         let is_serial = expected.app.is_exactly_once();
         let is_allowed = self.is_restored && (self.token.is_some() || !expected.app.store);
         let open = self.held.iter().filter(|it| it.work != Work::Done);

@@ -109,7 +109,8 @@ impl Restore {
     }
 
     fn fails(&mut self, expected: &Expectation<'_>) {
-        (self.targets, self.not_before) = (Vec::new(), expected.later());
+        self.targets = Vec::new();
+        self.not_before = expected.later();
     }
 }
 

@@ -31,7 +31,8 @@ fn call(task: &TaskRef, request: &StoreRequest) -> Command {
 
 impl Engine {
     pub(super) fn starts(&mut self, expected: &mut Expectation<'_>) {
-        let (config, is_serial) = (&expected.app.config, expected.app.is_exactly_once());
+        let config = &expected.app.config;
+        let is_serial = expected.app.is_exactly_once();
         let busy =
             |engine: &Engine| engine.partitions.values().map(PartitionState::busy).sum::<usize>();
         let mut has_started = false;

@@ -110,7 +110,8 @@ impl Engine {
         outcome: &Outcome,
         expected: &mut Expectation<'_>,
     ) {
-        let (txn, is_done) = (&mut self.transaction, *outcome == Outcome::Done);
+        let txn = &mut self.transaction;
+        let is_done = *outcome == Outcome::Done;
         txn.is_calling = false;
         let may_abort = !is_fenced(outcome)
             && (*purpose == Purpose::Offsets
@@ -153,7 +154,8 @@ impl Engine {
         for (partition, ownership, offset) in std::mem::take(&mut self.transaction.offsets) {
             let state = self.partitions.get_mut(&partition).filter(|it| it.ownership != ownership);
             if let Some(state) = state.filter(|it| it.done < Some(offset)) {
-                (state.committed, is_behind) = (Some(offset), true);
+                state.committed = Some(offset);
+                is_behind = true;
             }
         }
         if is_behind {
@@ -164,7 +166,9 @@ impl Engine {
 
     fn renews(&mut self, expected: &mut Expectation<'_>) {
         let txn = &mut self.transaction;
-        (txn.has_id, txn.is_calling, txn.not_before) = (false, false, expected.later());
+        txn.has_id = false;
+        txn.is_calling = false;
+        txn.not_before = expected.later();
         expected.calls(Command::RenewProducer);
         self.has_failed(expected);
     }

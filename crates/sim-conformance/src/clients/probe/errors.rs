@@ -38,7 +38,8 @@ impl ClonedProcess {
     fn is_refused(&mut self, flight: &InFlight, error: E) -> Vec<Outcome> {
         let response =
             error_response(&flight.request, error).expect("the request has an error response");
-        let (conn, correlation) = (flight.conn, flight.correlation);
+        let conn = flight.conn;
+        let correlation = flight.correlation;
         let effects =
             self.step(Input::Response { conn, correlation, response: Arc::new(response) });
         let outcome = |effect| {

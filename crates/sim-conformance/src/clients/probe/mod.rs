@@ -60,7 +60,8 @@ impl Clients {
             let flight = flights.find(|it| (it.conn, it.correlation) == (*conn, *correlation));
             let Some(flight) = flight else { continue };
             let clone = || {
-                let (rng, call) = (Rng::from_number(seed), CallId(u64::MAX));
+                let rng = Rng::from_number(seed);
+                let call = CallId(u64::MAX);
                 ClonedProcess { machine: machine.clone(), now, rng, call }
             };
             let name = format!("a clone of {}, probed after {},", cx.name, request.api().name());

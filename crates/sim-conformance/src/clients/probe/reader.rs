@@ -29,8 +29,10 @@ impl Clients {
         calls: &Calls,
         cx: &mut CheckContext<'_>,
     ) {
-        let (mut clients, mut calls) = (self.clone(), calls.clone());
-        let (mut brokers, mut wakes) = (None, Wakes::default());
+        let mut clients = self.clone();
+        let mut calls = calls.clone();
+        let mut brokers = None;
+        let mut wakes = Wakes::default();
         for _ in 0..STEPS {
             let Some(client) = clients.spaces.get(&SPACE) else { return };
             let Some(model) = &client.consumer else { return };
@@ -59,7 +61,8 @@ impl ClonedProcess {
         at: &ClientStep<'_>,
     ) -> Input {
         let deadline = self.machine.deadline().unwrap_or(self.now.mono);
-        let (flights, connect) = (links.flights(), links.connecting().next());
+        let flights = links.flights();
+        let connect = links.connecting().next();
         if model.is_closed {
             return self.calls(model, brokers);
         } else if deadline <= self.now.mono && self.rng.chance(7, 8) {
@@ -113,8 +116,8 @@ impl ClonedProcess {
             12 => Op::Pause { topic, partition },
             13..15 => Op::Resume { topic, partition },
             15..20 => {
-                let (offset, time) =
-                    (Offset(self.rng.pick(&[-1, 0, 5])), SeekTo::Time(Timestamp(1)));
+                let offset = Offset(self.rng.pick(&[-1, 0, 5]));
+                let time = SeekTo::Time(Timestamp(1));
                 let all = [SeekTo::Earliest, SeekTo::Latest, SeekTo::Offset(offset), time, time];
                 Op::Seek { topic, partition, to: self.rng.pick(&all) }
             }
@@ -123,7 +126,8 @@ impl ClonedProcess {
                 let leader_epoch =
                     self.rng.pick(&[LeaderEpoch::NONE, LeaderEpoch::NONE, LeaderEpoch(0)]);
                 let position = |(topic, partition): &Partition| {
-                    let (topic, metadata) = (topic.clone(), Some("note".into()));
+                    let topic = topic.clone();
+                    let metadata = Some("note".into());
                     Position {
                         topic,
                         partition: *partition,

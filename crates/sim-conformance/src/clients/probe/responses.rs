@@ -92,7 +92,8 @@ impl Brokers {
             }
             (_, Response::FindCoordinator(reply)) if !generator.is_rare() => {
                 let found = reply.coordinators.first_mut()?;
-                (found.node, found.endpoint) = (node.0, Some(node.1.clone()));
+                found.node = node.0;
+                found.endpoint = Some(node.1.clone());
             }
             (_, response) => generator.coordinated(request, response),
         }
@@ -166,7 +167,8 @@ impl ResponseGenerator<'_> {
         reply.brokers.truncate(if self.is_rare() { 0 } else { usize::MAX });
         for topic in &mut reply.topics {
             let Some(name) = topic.name.clone() else { continue };
-            (topic.error, topic.id) = (self.error(&TOPIC_ERRORS), self.id(&name));
+            topic.error = self.error(&TOPIC_ERRORS);
+            topic.id = self.id(&name);
             let known = self.model.view.topic(&name).map_or(&[][..], |it| &it.leaders);
             let count = known.len().max(3) + usize::from(self.is_rare());
             for (index, partition) in (0..count).zip(0..) {
@@ -257,7 +259,8 @@ impl ResponseGenerator<'_> {
         }
         reply.leader = reply.member.clone();
         for name in ["a", "b", "x", "y"].into_iter().skip(self.clone.rng.index(4)) {
-            let (clone, topics) = (&mut *self.clone, &self.brokers.topics);
+            let clone = &mut *self.clone;
+            let topics = &self.brokers.topics;
             let had = (clone.partitions(topics).into_iter().collect(), clone.rng.pick(&[-1, 0, 1]));
             let subscription = Subscription {
                 topics: clone.some(topics).into_iter().collect(),
@@ -307,11 +310,11 @@ impl ResponseGenerator<'_> {
 
     /// Generates batches of two producers. The first batch may start, or even end, before `from`.
     fn records(&mut self, from: Offset, epoch: LeaderEpoch, reply: &mut FetchedPartition) {
-        let (mut next, mut chunk) =
-            ((from.0 - self.clone.rng.pick(&[0, 0, 1, 2])).max(0), Vec::new());
+        let mut next = (from.0 - self.clone.rng.pick(&[0, 0, 1, 2])).max(0);
+        let mut chunk = Vec::new();
         for _ in 0..self.clone.rng.index(5) {
-            let (id, count) =
-                (ProducerId(self.clone.rng.pick(&[1, 2])), self.clone.rng.pick(&[1, 2, 3]));
+            let id = ProducerId(self.clone.rng.pick(&[1, 2]));
+            let count = self.clone.rng.pick(&[1, 2, 3]);
             let mut builder = Builder::new().producer(id, ProducerEpoch(0), 0);
             if self.clone.rng.chance(2, 3) {
                 builder = builder.transactional();

@@ -73,12 +73,15 @@ impl Clients {
                 .collect(),
             connects: links().flat_map(|links| links.connecting()).collect(),
         };
-        let (mut engine, delay) = (self.engine.clone(), walk.clone.rng.index(STEPS));
+        let mut engine = self.engine.clone();
+        let delay = walk.clone.rng.index(STEPS);
         for number in 0..STEPS {
             let input = walk.next(late.conn, number.cmp(&delay));
             let effects = walk.clone.step(input.clone());
-            let (machine, now) = (&walk.clone.machine, walk.clone.now);
-            let (Process::App(hosted), Some(app)) = (machine, at.app) else { return };
+            let machine = &walk.clone.machine;
+            let now = walk.clone.now;
+            let Process::App(hosted) = machine else { return };
+            let Some(app) = at.app else { return };
             let Some(journal) = hosted.journal().filter(|_| !effects.contains(&Effect::Halt))
             else {
                 return;
@@ -138,7 +141,8 @@ impl Walk<'_> {
 
     /// Generates a response, or returns `None` if the connection breaks instead.
     fn respond(&mut self, request: &Request) -> Option<Arc<Response>> {
-        let (api, clone) = (request.api(), &mut self.clone);
+        let api = request.api();
+        let clone = &mut self.clone;
         if let Request::Store(request) = request {
             return store_response(request, clone)
                 .map(|response| Arc::new(Response::Store(response)));
@@ -161,7 +165,8 @@ impl Walk<'_> {
         } else if let (Request::EndTxn(end), Response::EndTxn(response)) = (request, &mut response)
         {
             let epoch = ProducerEpoch(end.producer_epoch.0.checked_add(1)?);
-            (response.producer_id, response.producer_epoch) = (end.producer_id, epoch);
+            response.producer_id = end.producer_id;
+            response.producer_epoch = epoch;
         }
         Some(Arc::new(response))
     }

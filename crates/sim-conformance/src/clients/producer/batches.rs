@@ -157,8 +157,10 @@ impl Sends {
         ctx: &mut ClientContext<'_, '_>,
     ) -> bool {
         let is_one_way = matches!(&*flight.request, Request::Produce(it) if it.acks == Acks::None);
-        let (all, epoch) = (records(bytes).unwrap_or_default(), leaders.epoch(to));
-        let (mut is_new, mut since) = (true, ctx.now);
+        let all = records(bytes).unwrap_or_default();
+        let epoch = leaders.epoch(to);
+        let mut is_new = true;
+        let mut since = ctx.now;
         for (delta, record) in (0..).zip(&all) {
             let send = self.sends.values_mut().find(|send| send.record().value == record.value);
             let waits = |it: &&mut Pending| {
@@ -181,8 +183,9 @@ impl Sends {
             since = since.min(send.since);
             send.since = since;
             send.first.get_or_insert((ctx.now, to.1));
-            let (correlation, timestamp, is_single) =
-                (flight.correlation, record.timestamp, all.len() == 1);
+            let correlation = flight.correlation;
+            let timestamp = record.timestamp;
+            let is_single = all.len() == 1;
             let location =
                 RecordLocation { correlation, batch, delta, is_single, timestamp, epoch };
             send.stage = match is_one_way {
@@ -196,7 +199,8 @@ impl Sends {
 }
 
 fn belongs(send: &Pending, to: &Partition, leaders: &Leaders, ctx: &ClientContext<'_, '_>) -> bool {
-    let (record, (topic, partition)) = (send.record(), to);
+    let record = send.record();
+    let (topic, partition) = to;
     let by_key =
         record.key.as_ref().filter(|_| ctx.settings.producer.partitioner == Partitioner::Murmur2);
     let is_match =

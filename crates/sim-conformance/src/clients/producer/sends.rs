@@ -136,9 +136,20 @@ impl Sends {
     ) {
         match event {
             ClientEvent::Called(id, op) if matches!(**op, Op::Send(_)) => {
-                let (op, since, retry) = (Arc::clone(op), ctx.now, Retry::default());
-                let (stage, effect) = (SendStage::Unsent, Appended::No);
-                self.sends.insert(id, Pending { op, since, stage, first: None, retry, effect });
+                let op = Arc::clone(op);
+                let since = ctx.now;
+                let retry = Retry::default();
+                self.sends.insert(
+                    id,
+                    Pending {
+                        op,
+                        since,
+                        stage: SendStage::Unsent,
+                        first: None,
+                        retry,
+                        effect: Appended::No,
+                    },
+                );
             }
             ClientEvent::Called(id, op) if matches!(**op, Op::Flush | Op::Close) => {
                 self.flushes.insert(id, self.sends.keys().next_back().copied());
@@ -174,8 +185,8 @@ impl Sends {
             if location.correlation != flight.correlation {
                 continue;
             }
-            let (result, partition) =
-                (results.get(location.batch), &request.partitions[location.batch]);
+            let result = results.get(location.batch);
+            let partition = &request.partitions[location.batch];
             if let Some(result) = result.filter(|result| result.error.is_ok()) {
                 send.stage =
                     SendStage::Accepted(accepted(location, partition.partition, Some(result)));

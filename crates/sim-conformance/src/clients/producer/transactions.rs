@@ -122,7 +122,8 @@ impl Transactions {
     ) {
         let is_allowed = !self.is_fenced && self.open.ending.is_none();
         must!(ctx, is_allowed, "wrote to a transaction after it was fenced or sent EndTxn");
-        (self.open.is_begun, self.calls.is_written) = (true, true);
+        self.open.is_begun = true;
+        self.calls.is_written = true;
         for (session, batch) in batches(request, leaders) {
             must!(
                 ctx,
@@ -138,7 +139,8 @@ impl Transactions {
 
     fn on_request(&mut self, request: &Request, ctx: &mut ClientContext<'_, '_>) {
         let Some(session) = session_of(request) else { return };
-        let (name, current) = (request.api().name(), self.session);
+        let name = request.api().name();
+        let current = self.session;
         let current = current.unwrap_or((ProducerId::NONE, ProducerEpoch::NONE));
         must!(
             ctx,
@@ -163,7 +165,8 @@ impl Transactions {
                 is_allowed,
                 "committed offsets for a group that it had not added to its transaction"
             );
-            (self.open.lacks_offsets, self.calls.is_written) = (true, true);
+            self.open.lacks_offsets = true;
+            self.calls.is_written = true;
         }
         if request.api() != Api::InitProducerId {
             must!(ctx, self.open.ending.is_none(), "sent {name} after EndTxn");
@@ -208,7 +211,9 @@ impl Transactions {
         self.is_fenced |=
             matches!(error, ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch);
         if !passes(error) {
-            (self.calls.must_abort, self.open.ending, self.retry) = (true, None, Retry::default());
+            self.calls.must_abort = true;
+            self.open.ending = None;
+            self.retry = Retry::default();
         } else if matches!(request.api(), Api::EndTxn | Api::InitProducerId) {
             self.retry.failed(ctx);
             self.calls.is_in_doubt |= error != ErrorCode::ConcurrentTransactions;
@@ -231,7 +236,8 @@ impl Transactions {
                 if end.version == TransactionVersion::V2 {
                     self.session = Some((it.producer_id, it.producer_epoch));
                 }
-                (self.open, self.calls.ended) = (Requests::default(), Some(end.commit));
+                self.open = Requests::default();
+                self.calls.ended = Some(end.commit);
             }
             (_other, _) => {}
         }
@@ -250,7 +256,8 @@ impl Transactions {
 
     fn returned(&mut self, call: &Call, outcome: &Outcome, ctx: &mut ClientContext<'_, '_>) {
         let until = self.waiting.extract_if(.., |(id, _)| *id == call.id).next();
-        let (calls, is_immediate) = (&mut self.calls, ctx.is_input(call.id));
+        let calls = &mut self.calls;
+        let is_immediate = ctx.is_input(call.id);
         match (&*call.op, outcome) {
             (Op::BeginTransaction, Outcome::Done) => *calls = Calls::default(),
             (Op::InitTransactions, Outcome::Done) => {

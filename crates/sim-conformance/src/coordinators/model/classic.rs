@@ -46,8 +46,8 @@ impl Model<'_> {
     }
 
     pub(super) fn join(&mut self, to: Requester, request: &JoinGroupRequest) -> Outcome {
-        let (min, max) =
-            (self.config.group_min_session_timeout, self.config.group_max_session_timeout);
+        let min = self.config.group_min_session_timeout;
+        let max = self.config.group_max_session_timeout;
         require((min..=max).contains(&request.session_timeout), ErrorCode::InvalidSessionTimeout)?;
         if self.is_mixed() {
             return self.join_mixed(request);
@@ -167,7 +167,8 @@ impl Model<'_> {
         request: &JoinGroupRequest,
         old: &Id,
     ) -> Outcome {
-        let (id, mut next) = (self.new_id.clone(), self.classic.clone());
+        let id = self.new_id.clone();
+        let mut next = self.classic.clone();
         let former = next.members.remove(old).expect("every instance id maps to a member");
         let mut member = ClassicMember { joining: None, syncing: None, ..former.clone() };
         take_over(&mut member, request);
@@ -238,7 +239,8 @@ impl Model<'_> {
         if let Err(error) = self.write() {
             return self.fail_assignment(error);
         }
-        let (group, generation) = (self.name.clone(), request.generation);
+        let group = self.name.clone();
+        let generation = request.generation;
         let waiting = Waiting::Assigned { group, generation, assignments };
         self.assigning.insert((self.end, u64::MAX), waiting);
     }

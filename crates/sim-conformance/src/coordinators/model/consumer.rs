@@ -76,7 +76,8 @@ pub(super) fn succeed(group: &mut ConsumerGroup, old: &Id, id: &Id) {
     let member = group.members.remove(old).expect("every instance id maps to a member");
     group.members.insert(id.clone(), member);
     let current = &mut member_mut(group, id).current;
-    (current.epoch, current.previous_epoch) = (0, 0);
+    current.epoch = 0;
+    current.previous_epoch = 0;
     if old != id {
         current.assigned.values_mut().chain(current.revoking.values_mut()).for_each(|it| *it = 0);
     }
@@ -88,7 +89,8 @@ fn admit(
     request: &Heartbeat,
     owned: Option<&Partitions>,
 ) -> Result<bool, ErrorCode> {
-    let (id, epoch) = (&request.member, request.member_epoch);
+    let id = &request.member;
+    let epoch = request.member_epoch;
     if epoch == 0 {
         let holder = request.instance.as_ref().and_then(|it| group.statics.get(it));
         let Some(old) = holder.cloned() else { return Ok(false) };
@@ -195,7 +197,8 @@ impl Model<'_> {
         if request.member_epoch == STATIC_LEAVE_EPOCH {
             self.write()?;
             let now = &mut member_mut(&mut group, id).current;
-            let (assigned, previous_epoch) = (now.assigned.clone(), now.epoch);
+            let assigned = now.assigned.clone();
+            let previous_epoch = now.epoch;
             *now = CurrentValue {
                 epoch: STATIC_LEAVE_EPOCH,
                 previous_epoch,

@@ -61,7 +61,8 @@ fn has_user_data(from: &mut Reader<'_>) -> Result<bool, Corrupt> {
 fn partitions(from: &mut Reader<'_>) -> Result<Vec<(TopicName, i32)>, Corrupt> {
     let mut all = Vec::new();
     for _ in 0..from.length()? {
-        let (topic, count) = (from.string()?, from.length()?);
+        let topic = from.string()?;
+        let count = from.length()?;
         for _ in 0..count {
             all.push((topic.clone(), from.i32()?));
         }

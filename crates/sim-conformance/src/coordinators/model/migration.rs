@@ -48,7 +48,8 @@ impl Model<'_> {
                 embedded::assigned(&old.assignment)?.into_iter().map(|it| (i32::MAX, id, it)),
             );
             let member = member_mut(&mut group, id);
-            let (session_timeout, protocols) = (old.session_timeout, old.protocols.clone());
+            let session_timeout = old.session_timeout;
+            let protocols = old.protocols.clone();
             member.about = MemberValue {
                 instance: old.instance.clone(),
                 client_id: old.client_id.clone(),
@@ -58,7 +59,8 @@ impl Model<'_> {
                 classic: Some(ClassicMetadata { session_timeout, protocols }),
                 ..MemberValue::default()
             };
-            (member.current.epoch, member.current.previous_epoch) = (*generation, *generation);
+            member.current.epoch = *generation;
+            member.current.previous_epoch = *generation;
         }
         claims.sort();
         let owners: BTreeMap<_, _> = claims.into_iter().map(|(_, id, it)| (it, id)).collect();
@@ -130,7 +132,8 @@ impl Model<'_> {
             return None;
         }
         let members = group.members.iter().map(|(id, member)| {
-            let (value, decoded) = (&member.about, member.about.classic.as_ref()?);
+            let value = &member.about;
+            let decoded = member.about.classic.as_ref()?;
             let member = ClassicMember {
                 instance: value.instance.clone(),
                 client_id: value.client_id.clone(),

@@ -25,7 +25,8 @@ fn supports_protocols(group: &ConsumerGroup, request: &JoinGroupRequest) -> bool
 }
 
 fn member_value(request: &JoinGroupRequest, subscription: Subscription) -> MemberValue {
-    let (session_timeout, protocols) = (request.session_timeout, request.protocols.clone());
+    let session_timeout = request.session_timeout;
+    let protocols = request.protocols.clone();
     MemberValue {
         instance: request.instance.clone(),
         rack: subscription.rack,
@@ -44,7 +45,8 @@ impl Model<'_> {
     }
 
     pub(super) fn join_mixed(&mut self, request: &JoinGroupRequest) -> Outcome {
-        let (mut group, is_new) = (self.mixed().clone(), request.member.is_empty());
+        let mut group = self.mixed().clone();
+        let is_new = request.member.is_empty();
         let id = if is_new { self.new_id.clone() } else { request.member.clone() };
         self.check_capacity(&group, &id)?;
         require(supports_protocols(&group, request), ErrorCode::InconsistentGroupProtocol)?;
@@ -132,7 +134,8 @@ impl Model<'_> {
         let id = &request.member;
         let (member, classic) =
             self.classic_member(id, request.instance.as_ref(), request.generation)?;
-        let (group, now) = (self.mixed(), &member.current);
+        let group = self.mixed();
+        let now = &member.current;
         let is_available = |it| now.assigned.contains_key(it) || !group.owners.contains_key(it);
         let gains = match now.state {
             MemberState::Stable => false,

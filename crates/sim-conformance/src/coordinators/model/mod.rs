@@ -192,7 +192,8 @@ impl<'a> Model<'a> {
         if !self.ctx.can_write() {
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
-        (self.has_written, self.end) = (true, self.after.end);
+        self.has_written = true;
+        self.end = self.after.end;
         Ok(())
     }
 
@@ -206,7 +207,8 @@ impl<'a> Model<'a> {
     /// Removes the group's records. Its offsets are handled separately.
     fn remove_group(&mut self) {
         self.had_offsets &= self.offsets != Offsets::default();
-        (self.classic, self.consumer) = (ClassicGroup::default(), None);
+        self.classic = ClassicGroup::default();
+        self.consumer = None;
     }
 
     /// Returns the expected response, or `None` if the request must wait for other members.

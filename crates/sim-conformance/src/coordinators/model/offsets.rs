@@ -146,7 +146,8 @@ impl Model<'_> {
         producer: Option<ProducerId>,
         partitions: &[CommittedPartition],
     ) -> Result<Vec<(TopicRef, i32, ErrorCode)>, ErrorCode> {
-        let (image, limit) = (self.image, self.config.offset_metadata_max_bytes);
+        let image = self.image;
+        let limit = self.config.offset_metadata_max_bytes;
         let verdict = |part: &CommittedPartition| {
             let topic = existing(image, &part.topic, part.partition)?;
             let length = part.metadata.as_ref().map_or(0, |metadata| metadata.len());
@@ -157,7 +158,8 @@ impl Model<'_> {
             partitions.iter().filter_map(|it| Some((it, verdict(it).ok()?))).collect();
         if !taken.is_empty() {
             self.write()?;
-            (self.depends_on, self.had_offsets) = (self.end, true);
+            self.depends_on = self.end;
+            self.had_offsets = true;
         }
         let first = -i64::try_from(taken.len()).expect("the partition count fits in i64");
         for (back, (part, (topic_id, topic))) in (first..).zip(taken) {
@@ -253,7 +255,8 @@ impl Model<'_> {
             return;
         }
         let _written = self.forget(&self.of_deleted_topics());
-        let (group, is_empty) = (&self.classic, self.is_empty());
+        let group = &self.classic;
+        let is_empty = self.is_empty();
         let is_stable = group.state == State::Stable && self.is_consumer_type();
         if self.consumer.is_none() && !is_empty && !is_stable {
             return;

@@ -88,7 +88,8 @@ fn advance(
     owned: Option<&Partitions>,
 ) -> CurrentValue {
     let member = &group.members[id];
-    let (now, wants) = (&member.current, wants(group, &member.about));
+    let now = &member.current;
+    let wants = wants(group, &member.about);
     let still_has =
         |held: &Held| held.keys().any(|it| owned.is_none_or(|owned| owned.contains(it)));
     let stays = match now.state {
@@ -106,7 +107,8 @@ fn advance(
     if stays {
         revoking.extend(&now.revoking);
     }
-    let (epoch, previous_epoch) = (now.epoch, now.epoch);
+    let epoch = now.epoch;
+    let previous_epoch = now.epoch;
     if still_has(&revoking) {
         let state = MemberState::UnrevokedPartitions;
         return CurrentValue { epoch, previous_epoch, state, assigned, revoking };
@@ -114,7 +116,8 @@ fn advance(
     if stays {
         return CurrentValue { previous_epoch, assigned, ..now.clone() };
     }
-    let (epoch, mut state) = (group.target_epoch, MemberState::Stable);
+    let epoch = group.target_epoch;
+    let mut state = MemberState::Stable;
     for partition in member.target.iter().filter(|it| keeps(it)) {
         if group.owners.get(partition).is_none_or(|owner| owner == id) {
             assigned.entry(*partition).or_insert(epoch);
@@ -192,8 +195,8 @@ impl Model<'_> {
             had: &member.target,
             has: target(id),
         });
-        let (mut shares, topics) =
-            (shares.collect::<Vec<_>>(), group.topics.values().copied().collect());
+        let mut shares = shares.collect::<Vec<_>>();
+        let topics = group.topics.values().copied().collect();
         let mismatch = assignors::mismatch(&assignor(group), &mut shares, &topics);
         self.mismatch = mismatch
             .map(|mismatch| format!("the target assignment of epoch {} {mismatch}", group.epoch));

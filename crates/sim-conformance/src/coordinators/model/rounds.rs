@@ -126,7 +126,8 @@ impl Model<'_> {
                 // KIP-134.
                 let delay = self.config.group_initial_rebalance_delay;
                 let left = wait.saturating_sub(delay);
-                (self.classic.first_round, wait) = (Some(FirstRound { grew: false, left }), delay);
+                self.classic.first_round = Some(FirstRound { grew: false, left });
+                wait = delay;
             }
             self.set(Timer::Join(self.name.clone()), wait);
         }
@@ -179,7 +180,9 @@ impl Model<'_> {
         }
         self.choose_leader(&joined);
         let group = &mut self.classic;
-        (group.first_round, group.since, group.protocol) = (None, self.now.wall, elected(group));
+        group.protocol = elected(group);
+        group.first_round = None;
+        group.since = self.now.wall;
         group.generation += 1;
         if joined.is_empty() {
             group.state = State::Empty;
@@ -191,7 +194,8 @@ impl Model<'_> {
         for id in self.members_where(|_| true) {
             let member =
                 self.classic.members.get_mut(&id).expect("the id comes from the member list");
-            (member.synced, member.is_new) = (false, false);
+            member.synced = false;
+            member.is_new = false;
             if let Some(to) = member.joining.take() {
                 self.responses.push((to, self.joined(&id, false)));
             }

@@ -121,7 +121,8 @@ impl<'a> Reader<'a> {
         request: &OffsetFetchGroup,
         all: &OffsetFetchRequest,
     ) -> (ErrorCode, Vec<FetchedOffset>) {
-        let (none, image) = (Group::default(), self.broker.image());
+        let none = Group::default();
+        let image = self.broker.image();
         let Group { offsets, kind, .. } = group.unwrap_or(&none);
         if let (Kind::Consumer(group), Some((id, epoch))) = (kind, &request.member) {
             match group.members.get(id) {
@@ -193,8 +194,10 @@ impl<'a> Reader<'a> {
             let name = |id| name_of(id, group, self.broker.image());
             topics.into_iter().filter_map(|(id, all)| Some((id, name(id)?, all))).collect()
         };
-        (reply.group_epoch, reply.assignment_epoch) = (group.epoch, group.target_epoch);
-        (reply.state, reply.assignor) = (state(group).into(), assignor(group));
+        reply.group_epoch = group.epoch;
+        reply.assignment_epoch = group.target_epoch;
+        reply.state = state(group).into();
+        reply.assignor = assignor(group);
         reply.members.extend(group.members.iter().map(|(id, member)| DescribedConsumerMember {
             member: id.clone(),
             instance: member.about.instance.clone(),
@@ -232,7 +235,9 @@ impl<'a> Reader<'a> {
                 Kind::Consumer(it) => ("consumer".into(), state(it).into(), "consumer"),
             };
             if passes(&request.states, &state) && passes(&request.types, kind) {
-                let (group, state, kind) = (name.clone(), state.into(), kind.into());
+                let group = name.clone();
+                let state = state.into();
+                let kind = kind.into();
                 reply.push(ListedGroup { group, protocol_type, state, kind });
             }
         }
@@ -240,7 +245,8 @@ impl<'a> Reader<'a> {
     }
 
     fn transaction(&self, reply: &mut DescribedTransaction) -> Result<(), ErrorCode> {
-        let (broker, id) = (self.broker, &reply.transactional_id);
+        let broker = self.broker;
+        let id = &reply.transactional_id;
         if id.is_empty() {
             return Err(ErrorCode::InvalidRequest);
         }
@@ -248,9 +254,11 @@ impl<'a> Reader<'a> {
         let served = shard.and_then(|shard| broker.transaction_coordinator(shard));
         let entry = served.ok_or_else(|| missing_error(broker, shard))?.entry(id);
         let entry = entry.ok_or(ErrorCode::TransactionalIdNotFound)?;
-        (reply.state, reply.timeout, reply.start) =
-            (entry.state.name().into(), entry.timeout, entry.start);
-        (reply.producer_id, reply.producer_epoch) = (entry.producer_id, entry.producer_epoch);
+        reply.state = entry.state.name().into();
+        reply.timeout = entry.timeout;
+        reply.start = entry.start;
+        reply.producer_id = entry.producer_id;
+        reply.producer_epoch = entry.producer_epoch;
         reply.partitions.extend(entry.partitions.iter().cloned());
         Ok(())
     }

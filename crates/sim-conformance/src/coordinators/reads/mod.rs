@@ -42,7 +42,8 @@ impl Reads {
         if let Cause::Request(to, request) = cause {
             let mut reader = Reader { broker, now: step.now, depends_on: Vec::new() };
             if let Some(expected) = reader.read(request) {
-                let (request, depends_on) = (Arc::clone(request), reader.depends_on);
+                let request = Arc::clone(request);
+                let depends_on = reader.depends_on;
                 self.0.push(Read { to, request, expected, depends_on });
             } else if let Some(response) = response_to(step, to) {
                 elsewhere(request, response, broker, cx);

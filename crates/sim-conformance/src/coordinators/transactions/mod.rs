@@ -61,7 +61,8 @@ fn logged(entry: Option<&Entry>) -> Option<Entry> {
 
 impl TransactionShard {
     pub(super) fn begin(ctx: ShardStep<'_>, now: &TransactionCoordinator) -> Self {
-        let (epoch, written) = (ctx.replica.leader_epoch(), Vec::new());
+        let epoch = ctx.replica.leader_epoch();
+        let written = Vec::new();
         let sweeps = Sweeps::begin(ctx.step);
         TransactionShard { epoch, before: now.clone(), replayed: now.clone(), written, sweeps }
     }
@@ -94,7 +95,8 @@ impl TransactionShard {
         }
         for id in notes.iter().map(|it| &it.transactional_id).filter(|id| self.written.contains(id))
         {
-            let (live, read) = (logged(newest(now, id)), self.replayed.entry(id).map(|it| &**it));
+            let live = logged(newest(now, id));
+            let read = self.replayed.entry(id).map(|it| &**it);
             let is_same = live.as_ref() == read;
             rule!(
                 cx,
@@ -140,8 +142,8 @@ impl TransactionShard {
         let lacks_id =
             immediate.is_some_and(|it| errors(it) == [ErrorCode::CoordinatorLoadInProgress]);
         let new_id = written.map(new_producer_id).or((!lacks_id).then_some(ProducerId::NONE));
-        let (entry, is_busy) =
-            (self.before.entry(id).map(|it| &**it), self.before.transition(id).is_some());
+        let entry = self.before.entry(id).map(|it| &**it);
+        let is_busy = self.before.transition(id).is_some();
         let rules = Rules { ctx, entry, is_busy, new_id };
         let Some((expected, entry)) = rules.serve(id, request) else { return };
         let is_right =
@@ -239,7 +241,8 @@ fn audit(ctx: ShardStep<'_>, now: &TransactionCoordinator, cx: &mut CheckContext
             continue;
         };
         let obligation = (id, entry.last_update.0, ctx.replica.partition_epoch());
-        let (is_allowed, state) = (cx.may_be_pending(obligation, interval), entry.state.name());
+        let is_allowed = cx.may_be_pending(obligation, interval);
+        let state = entry.state.name();
         rule!(cx, JustCoordinator, is_allowed, "kept {id} in state {state} after its timeout");
     }
 }

@@ -115,7 +115,8 @@ impl<'a> Rules<'a> {
 
     /// Returns the next entry with only the changes that every record makes.
     fn next(&self, entry: &Entry, state: State) -> Entry {
-        let (previous_producer_id, last_update) = (entry.producer_id, self.wall());
+        let previous_producer_id = entry.producer_id;
+        let last_update = self.wall();
         Entry { state, previous_producer_id, last_update, ..entry.clone() }
     }
 
@@ -133,7 +134,8 @@ impl<'a> Rules<'a> {
 
     /// Returns the entry that an InitProducerId may act on, or `None` for a new transactional id.
     fn initialized(&self, request: &InitProducerIdRequest) -> Result<Option<&'a Entry>, ErrorCode> {
-        let (timeout, config) = (request.transaction_timeout, &self.ctx.step.scenario.broker);
+        let timeout = request.transaction_timeout;
+        let config = &self.ctx.step.scenario.broker;
         let fits = !timeout.is_zero() && timeout <= config.transaction_max_timeout;
         require(fits, ErrorCode::InvalidTransactionTimeout)?;
         if self.entry.is_none() && !self.is_busy {
@@ -246,7 +248,8 @@ impl<'a> Rules<'a> {
     }
 
     fn end(&self, request: &EndTxnRequest) -> Outcome {
-        let (id, epoch) = (request.producer_id, request.producer_epoch);
+        let id = request.producer_id;
+        let epoch = request.producer_epoch;
         let bumps = request.version == TransactionVersion::V2;
         let entry = self.entry.ok_or(ErrorCode::InvalidProducerIdMapping)?;
         if !bumps {

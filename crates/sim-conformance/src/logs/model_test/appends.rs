@@ -28,12 +28,15 @@ impl ModelTest {
             && self.model.last().is_some_and(|last| last.leader_epoch != self.epoch);
         let gap = if !is_first && self.rng.chance(1, 12) { 2 } else { 0 };
         let stored = Stored::of(&stamp(batch, self.model.end + gap, self.epoch));
-        let (stored, before) = (stored.expect("the batch is valid"), self.log.producers().clone());
-        let (header, chunks) = (stored.header, std::slice::from_ref(&stored.bytes));
+        let stored = stored.expect("the batch is valid");
+        let before = self.log.producers().clone();
+        let header = stored.header;
+        let chunks = std::slice::from_ref(&stored.bytes);
         // An expired producer has started again, and a replay contains both of its sessions.
         let sent = before.get(header.producer_id).map_or(&[][..], |it| it.batches());
         let may_repeat = sent.iter().any(|it| it.first_sequence == header.base_sequence);
-        let (log, out) = (&mut self.log, &mut self.out);
+        let log = &mut self.log;
+        let out = &mut self.out;
         let appended = match self.rng.below(3) {
             0 if gap == 0 => log.append_own(self.epoch, batch, out).ok(),
             1 if gap == 0 && !header.is_control() && !may_repeat => {
@@ -41,7 +44,8 @@ impl ModelTest {
             }
             _ => log.append_as_follower(self.now, chunks, out).ok(),
         };
-        let (base, last) = (header.base_offset, header.last_offset());
+        let base = header.base_offset;
+        let last = header.last_offset();
         let expected = Appended { base, last, duplicate: false, timestamp: header.max_timestamp };
         expect(appended == Some(expected), "the offsets of an append")?;
         self.took(stored, before);
@@ -50,7 +54,8 @@ impl ModelTest {
 
     /// Applies an appended batch to the model. `before` is the producer state before that batch.
     fn took(&mut self, batch: Stored, before: Producers) {
-        let (topic, header) = (self.topic(), batch.header);
+        let topic = self.topic();
+        let header = batch.header;
         self.model.begin_epoch(header.leader_epoch, header.base_offset);
         let rolls = match self.model.is_active_trimmed() {
             true => self.out.as_slice().iter().any(|it| matches!(it, Effect::Roll { .. })),
@@ -116,14 +121,16 @@ impl ModelTest {
     /// records and the leader's log starts within that batch.
     pub(super) fn append_overlapping(&mut self) -> CheckResult {
         self.rejects_corruption()?;
-        let (start, end) = (self.model.start, self.model.end);
+        let start = self.model.start;
+        let end = self.model.end;
         if end == Offset::ZERO {
             return Ok(());
         }
         self.elect();
         let batch = stamp(&self.fill(Builder::new(), self.now.wall), end + -1, self.epoch);
         let stored = Stored::of(&batch).expect("the batch is valid");
-        let (prev, is_exact) = (self.producers_at(end + -1), self.is_exact(end + -1));
+        let prev = self.producers_at(end + -1);
+        let is_exact = self.is_exact(end + -1);
         let mut sent = self.log.producers().iter().flat_map(|(_, known)| known.batches());
         let is_replaced = sent.any(|it| it.last >= end + -1);
         drop(sent);
@@ -160,7 +167,9 @@ impl ModelTest {
     /// Checks that the log rejects corrupt batches, and any append after a failed write
     /// (KAFKA-10778).
     fn rejects_corruption(&mut self) -> CheckResult {
-        let (now, epoch, out) = (self.now, self.epoch, &mut Effects::new());
+        let now = self.now;
+        let epoch = self.epoch;
+        let out = &mut Effects::new();
         let batch = self.fill(Builder::new(), now.wall);
         let next = stamp(&batch, self.model.end, epoch);
         let mut corrupt = next.to_vec();

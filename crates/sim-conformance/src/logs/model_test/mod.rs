@@ -108,7 +108,8 @@ impl ModelTest {
             delete_retention: Duration::from_millis(10),
             ..TopicConfig::default()
         };
-        let (topic, sequence_max) = (Arc::new(topic), rng.pick(&[23, i32::MAX]));
+        let topic = Arc::new(topic);
+        let sequence_max = rng.pick(&[23, i32::MAX]);
         let config = LogConfig { topic, sequence_max, codecs: Some(CODECS), ..Default::default() };
         let name = LogName::Partition { topic: "drill".into(), id: PartitionId::default() };
         ModelTest {
@@ -133,7 +134,8 @@ impl ModelTest {
 
     /// Picks an offset within the log, or next to a log or segment boundary.
     fn offset(&mut self) -> Offset {
-        let (start, end) = (self.model.start, self.model.end);
+        let start = self.model.start;
+        let end = self.model.end;
         let within = start + self.rng.below((end - start).unsigned_abs() + 1).cast_signed();
         let segment = self.rng.pick(&self.model.segments);
         let offset = self.rng.pick(&[start, end, end, segment, within, within]);
@@ -209,7 +211,8 @@ impl ModelTest {
 
     fn compare(&mut self) -> CheckResult {
         self.write()?;
-        let (log, model) = (&self.log, &self.model);
+        let log = &self.log;
+        let model = &self.model;
         let offsets = [log.start_offset(), log.end_offset(), log.flushed_offset()];
         expect(
             offsets == [model.start, model.end, model.flushed],

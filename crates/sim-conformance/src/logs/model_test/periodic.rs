@@ -36,8 +36,10 @@ impl ModelTest {
         use CleanupPolicy::{Compact, CompactDelete, Delete, Keep};
         let cleanup_policy = self.rng.pick(&[Delete, Delete, Delete, CompactDelete, Compact, Keep]);
         let segments: Vec<_> = self.log.segments().copied().collect();
-        let (edge, committed) = (self.rng.pick(&segments), self.high_watermark());
-        let (mut retention, mut retention_bytes) = (None, None);
+        let edge = self.rng.pick(&segments);
+        let committed = self.high_watermark();
+        let mut retention = None;
+        let mut retention_bytes = None;
         if self.rng.chance(1, 2) {
             retention = Some(self.age(edge.max_timestamp));
         } else {
@@ -53,8 +55,8 @@ impl ModelTest {
     }
 
     pub(super) fn expire(&mut self) -> CheckResult {
-        let (prev, default) =
-            (self.log.producers().clone(), self.log.config().producer_id_expiration);
+        let prev = self.log.producers().clone();
+        let default = self.log.config().producer_id_expiration;
         let mut times: Vec<Timestamp> = prev.iter().map(|(_, it)| it.last_timestamp).collect();
         times.push(self.now.wall);
         let then = self.rng.pick(&times);
@@ -88,7 +90,8 @@ impl ModelTest {
         let must_compact = matches!(policy, Compact | CompactDelete)
             && end > self.compacted
             && first.is_some_and(|first| first.base_offset < end);
-        let (mut copy, out) = (self.log.clone(), &mut Effects::new());
+        let mut copy = self.log.clone();
+        let out = &mut Effects::new();
         copy.compact(self.committed, out);
         expect(
             copy.is_compacting() == must_compact && out.len() == usize::from(must_compact),
@@ -100,7 +103,9 @@ impl ModelTest {
         if !must_compact || !is_modeled {
             return Ok(());
         }
-        let (log, batches, now) = (&mut self.log, &mut self.model.batches, self.now);
+        let log = &mut self.log;
+        let batches = &mut self.model.batches;
+        let now = self.now;
         let mismatch = miscompacted(log, self.committed, end, batches, now, &mut self.rng);
         mismatch.map_or(Ok(()), Err)?;
         self.model.drop_empty_segments();

@@ -14,13 +14,15 @@ use super::{CheckResult, ID, ModelTest, expect};
 use crate::logs::Stored;
 
 fn range(batches: &[Stored]) -> Option<LogRange> {
-    let (from, to) = (batches.first()?.header.base_offset, batches.last()?.header.last_offset());
+    let from = batches.first()?.header.base_offset;
+    let to = batches.last()?.header.last_offset();
     Some(LogRange { log: ID, from, to: to.next(), bytes: u32::try_from(size(batches)).ok()? })
 }
 
 impl ModelTest {
     pub(super) fn query(&mut self) -> CheckResult {
-        let (from, upper) = (self.offset(), self.offset());
+        let from = self.offset();
+        let upper = self.offset();
         match self.rng.below(4) {
             0 => self.read(from, upper),
             1 => self.search(from),
@@ -30,7 +32,8 @@ impl ModelTest {
     }
 
     fn read(&mut self, from: Offset, upper: Offset) -> CheckResult {
-        let (count, at_least_one) = (self.rng.index(4), self.rng.chance(1, 2));
+        let count = self.rng.index(4);
+        let at_least_one = self.rng.chance(1, 2);
         let later = self.model.since(from);
         let edge = size(&later[..count.min(later.len())]);
         let limit = self.rng.pick(&[edge, edge.saturating_sub(1), 1 << 30]);
@@ -55,7 +58,8 @@ impl ModelTest {
         let near = self.offset();
         let near = self.model.since(near).first().map(|it| it.header);
         let time = near.map_or(self.now.wall, |it| it.max_timestamp).0 + self.rng.pick(&[0, 0, 1]);
-        let (log, model) = (&self.log, &self.model);
+        let log = &self.log;
+        let model = &self.model;
         let find = |time, from: Offset| {
             let mut later = model.since(from.max(model.start)).iter().map(|it| it.header);
             let found = later.find(|it| it.max_timestamp >= time)?;
@@ -90,7 +94,8 @@ impl ModelTest {
         expect(is_listed, "its aborted transactions")?;
         let mut aborts = BTreeMap::new();
         for Stored { header, bytes } in self.model.since(self.model.start).iter().rev() {
-            let (id, base) = (header.producer_id, header.base_offset);
+            let id = header.producer_id;
+            let base = header.base_offset;
             if header.is_control() {
                 let is_abort = matches!(Control::read(bytes), Some(Control::Abort { .. }));
                 aborts.insert(id, is_abort.then_some(base));
@@ -110,7 +115,8 @@ impl ModelTest {
     /// Checks the last stable offset, and the producer state for a replica that starts at the log
     /// start offset.
     fn stable(&mut self) -> CheckResult {
-        let (committed, start) = (self.high_watermark(), self.model.start);
+        let committed = self.high_watermark();
+        let start = self.model.start;
         let stable = |producers: &Producers, below: Offset| {
             producers.iter().filter_map(|(_, it)| it.transaction_start).fold(below, Offset::min)
         };

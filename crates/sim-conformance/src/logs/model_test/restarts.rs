@@ -40,7 +40,8 @@ impl ProducerHistory {
 
     /// From now on, requires only the state that the log's batches show.
     pub fn forget(&mut self) {
-        (self.recovered, self.has_lost_batches) = (Some(SnapshotOffsets::default()), true);
+        self.recovered = Some(SnapshotOffsets::default());
+        self.has_lost_batches = true;
     }
 }
 
@@ -94,12 +95,15 @@ impl ModelTest {
     fn on_truncation(&mut self) {
         let end = self.log.end_offset();
         self.memory.before.retain(|(last, _)| *last < end);
-        (self.committed, self.compacted) = (self.committed.min(end), self.compacted.min(end));
+        self.committed = self.committed.min(end);
+        self.compacted = self.compacted.min(end);
         self.elect();
     }
 
     pub(super) fn truncate(&mut self) -> CheckResult {
-        let (to, first, end) = (self.offset(), self.model.first(), self.model.end);
+        let to = self.offset();
+        let first = self.model.first();
+        let end = self.model.end;
         let mut prev = self.log.producers().clone();
         let cut = self.log.truncate(to, &mut self.out);
         self.model.truncate(to, self.has_producers());
@@ -142,7 +146,8 @@ impl ModelTest {
         self.model.reset(to, !prev.is_empty());
         self.memory =
             ProducerHistory { has_lost_batches: !prev.is_empty(), ..ProducerHistory::default() };
-        (self.committed, self.compacted) = (to, Offset::ZERO);
+        self.committed = to;
+        self.compacted = Offset::ZERO;
         self.elect();
         self.check_producers(&prev, true)
     }
@@ -203,7 +208,8 @@ impl ModelTest {
     fn rejects_invalid_files(&mut self) -> CheckResult {
         let version = self.rng.pick(&[1, 1, 1, 2]);
         let file = |body: &[u8]| [&[version][..], &crc32c(body).to_be_bytes(), body].concat();
-        let (epoch, offset) = (self.rng.pick(&[0_i32, 1]), self.rng.pick(&[-1_i64, 0, 1]));
+        let epoch = self.rng.pick(&[0_i32, 1]);
+        let offset = self.rng.pick(&[-1_i64, 0, 1]);
         let epochs = [&[0; 12][..], &epoch.to_be_bytes(), &offset.to_be_bytes()].concat();
         let start = [&offset.to_be_bytes()[..], self.rng.pick(&[&[][..], &[], &[0]])].concat();
         let are_read =
@@ -215,7 +221,8 @@ impl ModelTest {
     /// Records what a log opened with these bounds recovers from the snapshot. Returns `true` if
     /// that is its complete state.
     fn reads_snapshot(&mut self, start: Offset, end: Offset) -> bool {
-        let (snapshot, first) = (self.saved_producers(), self.model.first());
+        let snapshot = self.saved_producers();
+        let first = self.model.first();
         let is_current = snapshot.as_ref().is_some_and(|(at, _)| {
             let is_at_start = at.offset == start && first.is_none_or(|it| it.base_offset >= start);
             at.offset <= end

@@ -69,9 +69,11 @@ impl ModelTest {
     }
 
     pub(super) fn validate(&mut self) -> CheckResult {
-        let (now, is_stamped) = (self.now, self.rng.chance(1, 3));
+        let now = self.now;
+        let is_stamped = self.rng.chance(1, 3);
         let mut topic = self.draw_topic(is_stamped);
-        let (ahead, mut builder) = (self.rng.pick(&[-3, -2, 0, 0, 0, 0, 1, 2]), Builder::new());
+        let ahead = self.rng.pick(&[-3, -2, 0, 0, 0, 0, 1, 2]);
+        let mut builder = Builder::new();
         for value in [&b"v"[..], self.rng.pick(&[&b"w"[..], &[b'w'; 40]])] {
             builder.append(Timestamp(now.wall.0 + ahead), None, Some(value));
         }
@@ -80,7 +82,8 @@ impl ModelTest {
         let plain = if lacks_id { builder.transactional() } else { builder }.build();
         let header = BatchHeader::parse(&plain).expect("the batch is valid");
         let source = self.rng.pick(&[Compression::None, Compression::Gzip, Compression::Lz4]);
-        let (mut records, is_numbered) = (plain[HEADER_BYTES..].to_vec(), self.rng.chance(3, 4));
+        let mut records = plain[HEADER_BYTES..].to_vec();
+        let is_numbered = self.rng.chance(3, 4);
         records[OFFSET_DELTA] = if is_numbered { 0 } else { 2 };
         let claimed = header.with_times(self.rng.pick(&[header.max_timestamp, now.wall]), false);
         let sent = packed(&claimed, source, CLIENT_LEVEL, &records);
@@ -93,8 +96,8 @@ impl ModelTest {
         let stored = packed(&header, codec, level, &plain[HEADER_BYTES..]);
         let sizes = [&sent, &stored].map(|it| u32::try_from(it.len()).unwrap_or(u32::MAX));
         let limits = [1 << 20, 1 << 20, 1 << 20, sizes[0], sizes[0] - 1, sizes[1], sizes[1] - 1];
-        (topic.max_message_bytes, topic.segment_bytes) =
-            (self.rng.pick(&limits), self.rng.pick(&limits));
+        topic.max_message_bytes = self.rng.pick(&limits);
+        topic.segment_bytes = self.rng.pick(&limits);
         let causes = [
             (sizes[0] > topic.max_message_bytes, ErrorCode::MessageTooLarge),
             (lacks_id, ErrorCode::InvalidRecord),
@@ -104,7 +107,8 @@ impl ModelTest {
         ];
         let rejection = causes.into_iter().find_map(|(applies, error)| applies.then_some(error));
 
-        let (topic, out) = (Arc::new(topic), &mut Effects::new());
+        let topic = Arc::new(topic);
+        let out = &mut Effects::new();
         let config = LogConfig { topic, codecs: Some(LEVEL_PREFIXED), ..self.log.config().clone() };
         let mut log = Log::create(ID, Arc::clone(self.log.name()), config, out);
         let error = log.append_as_leader(now, self.epoch, &sent, out).err();

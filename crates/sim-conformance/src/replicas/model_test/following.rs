@@ -24,9 +24,14 @@ struct ModelTest {
 }
 
 pub fn run_case(fixture: Fixture) -> CheckResult {
-    let (log, out) = (fixture.replica.log().clone(), Effects::new());
-    let mut model_test =
-        ModelTest { fixture, log, out, high_watermark: Offset::ZERO, retry_at: None };
+    let log = fixture.replica.log().clone();
+    let mut model_test = ModelTest {
+        fixture,
+        log,
+        out: Effects::new(),
+        high_watermark: Offset::ZERO,
+        retry_at: None,
+    };
     model_test.update_metadata(true);
     for _ in 0..CHANGES {
         model_test.compare()?;
@@ -48,7 +53,8 @@ impl ModelTest {
     }
 
     fn update_metadata(&mut self, must_follow: bool) {
-        let (followed, fixture) = (self.follows(), &mut self.fixture);
+        let followed = self.follows();
+        let fixture = &mut self.fixture;
         let is_elected = must_follow || fixture.rng.chance(2, 3);
         fixture.state.partition_epoch.0 += 1;
         if is_elected {
@@ -59,7 +65,8 @@ impl ModelTest {
         fixture.state.replicas = [PEERS[0], PEERS[1], third].into();
         fixture.publish();
         if followed != self.follows() || (followed && is_elected) {
-            (self.fixture.changes.role, self.retry_at) = (true, None);
+            self.fixture.changes.role = true;
+            self.retry_at = None;
         }
     }
 
@@ -83,21 +90,25 @@ impl ModelTest {
     }
 
     fn offset(&mut self) -> Offset {
-        let (start, end) = (self.log.start_offset(), self.log.end_offset());
+        let start = self.log.start_offset();
+        let end = self.log.end_offset();
         let offset = self.fixture.rng.pick(&[start, self.high_watermark, end, end]);
         (offset + self.fixture.rng.pick(&[-2, -1, 0, 0, 1, 2])).max(Offset::ZERO)
     }
 
     fn epoch(&mut self) -> LeaderEpoch {
-        let (last, present) = (self.log.last_epoch().0.max(1), self.fixture.state.leader_epoch.0);
+        let last = self.log.last_epoch().0.max(1);
+        let present = self.fixture.state.leader_epoch.0;
         let typical = self.fixture.rng.pick(&[last, present]);
         LeaderEpoch(typical + self.fixture.rng.pick(&[-1, 0, 0, 0, 0, 1]))
     }
 
     fn fetch(&mut self) -> CheckResult {
-        let (mut sent, kind) = (self.fetch_partition(), self.fixture.rng.below(16));
+        let mut sent = self.fetch_partition();
+        let kind = self.fixture.rng.below(16);
         let mut reply = FetchedPartition::refused(&sent, ErrorCode::None);
-        (reply.high_watermark, reply.log_start_offset) = (self.offset(), self.offset());
+        reply.high_watermark = self.offset();
+        reply.log_start_offset = self.offset();
         let leader = LogPoint { epoch: self.epoch(), offset: self.offset() };
         match self.fixture.rng.below(24) {
             0 => sent.current_leader_epoch.0 -= 1,
@@ -159,7 +170,8 @@ impl ModelTest {
     /// preceding epoch (KIP-279).
     fn diverge(&mut self, reply: &mut FetchedPartition, leader: LogPoint) -> Fetched {
         reply.diverging = Some(leader);
-        let (before, local) = (self.log.end_point(), self.log.end_offset_for(leader.epoch));
+        let before = self.log.end_point();
+        let local = self.log.end_offset_for(leader.epoch);
         self.cut(match local.epoch {
             LeaderEpoch::NONE => leader.offset.min(before.offset),
             epoch if epoch == leader.epoch => leader.offset.min(local.offset),
@@ -174,7 +186,8 @@ impl ModelTest {
     fn go_out_of_range(&mut self, reply: &mut FetchedPartition, leader: LogPoint) -> Fetched {
         reply.error = ErrorCode::OffsetOutOfRange;
         reply.diverging = Some(leader).filter(|_| self.fixture.rng.chance(7, 8));
-        let (start, end) = (reply.log_start_offset, self.log.end_offset());
+        let start = reply.log_start_offset;
+        let end = self.log.end_offset();
         if start < end || start == self.log.start_offset() {
             let shorter = reply.diverging.filter(|leader| leader.offset < end);
             return match shorter {
@@ -207,7 +220,8 @@ impl ModelTest {
     /// Appends batches. The checksum does not cover the leader epoch, so one out-of-order epoch
     /// invalidates the whole response (KAFKA-18723).
     fn copy(&mut self, reply: &mut FetchedPartition) -> Fetched {
-        let (end, present) = (self.log.end_offset(), self.fixture.state.leader_epoch);
+        let end = self.log.end_offset();
+        let present = self.fixture.state.leader_epoch;
         let epochs: Vec<_> = (0..self.fixture.rng.index(3)).map(|_| self.epoch()).collect();
         let bases = (0..).step_by(2).map(|records| end + records);
         let chunks: Vec<Bytes> =
@@ -238,7 +252,8 @@ impl ModelTest {
         let writes = self.fixture.out.as_slice().iter().filter(|it| !matches!(it, Effect::Note(_)));
         expect(writes.eq(expected.as_slice()), "its appends, truncations or deletions")?;
         self.fixture.settle()?;
-        let (replica, world) = (&self.fixture.replica, &self.fixture.world);
+        let replica = &self.fixture.replica;
+        let world = &self.fixture.world;
         expect(replica.high_watermark() == self.high_watermark, "its high watermark")?;
         expect(replica.deadline() == self.retry_at, "the end of its backoff")?;
         let mut ctx = world.ctx();

@@ -94,7 +94,8 @@ impl ModelTest {
     /// Advances the high watermark (KIP-497). It also waits for followers that are about to join
     /// the ISR (KAFKA-7128).
     pub fn commit(&mut self) {
-        let (world, state) = (&self.fixture.world, &self.fixture.state);
+        let world = &self.fixture.world;
+        let state = &self.fixture.state;
         let is_applied = world.image.partition(ID).is_some_and(|it| **it == *state);
         if !self.is_enough(state.isr.len())
             || (world.config.replica_commit_awaits_metadata && !is_applied)
@@ -114,7 +115,8 @@ impl ModelTest {
     /// Publishes metadata that catches up with a response, or that has a new ISR, assignment or
     /// leader epoch.
     fn update_metadata(&mut self, is_first: bool) {
-        let (end, fixture) = (self.end(), &mut self.fixture);
+        let end = self.end();
+        let fixture = &mut self.fixture;
         let is_elected = is_first || fixture.rng.chance(1, 4);
         if is_elected || fixture.rng.chance(1, 2) {
             let others = &PEERS[..fixture.rng.pick(&[0, 1, 2, 2, 2, 2, 3, 3])];
@@ -142,16 +144,18 @@ impl ModelTest {
     }
 
     fn change_broker(&mut self) {
-        let (node, change) = (self.fixture.rng.pick(&PEERS), self.fixture.rng.below(4));
+        let node = self.fixture.rng.pick(&PEERS);
+        let change = self.fixture.rng.below(4);
         let broker =
             self.fixture.world.image.brokers.get_mut(&node).expect("all brokers are registered");
-        (broker.fenced, broker.in_controlled_shutdown) = (change == 0, change == 1);
+        broker.fenced = change == 0;
+        broker.in_controlled_shutdown = change == 1;
         broker.epoch.0 += i64::from(change == 2);
     }
 
     fn append(&mut self) -> CheckResult {
-        let (kind, is_enough) =
-            (self.fixture.rng.below(6), self.is_enough(self.fixture.state.isr.len()));
+        let kind = self.fixture.rng.below(6);
+        let is_enough = self.is_enough(self.fixture.state.isr.len());
         let Fixture { replica, world, out, .. } = &mut self.fixture;
         let marker = Marker {
             producer_id: ProducerId(0),
@@ -178,13 +182,16 @@ impl ModelTest {
     }
 
     fn fetch(&mut self) -> CheckResult {
-        let (node, leader_end) = (self.fixture.rng.pick(&PEERS), self.end());
+        let node = self.fixture.rng.pick(&PEERS);
+        let leader_end = self.end();
         let Some(follower) = self.followers.get_mut(&node) else { return Ok(()) };
-        let (fixture, hwm) = (&mut self.fixture, self.high_watermark);
+        let fixture = &mut self.fixture;
+        let hwm = self.high_watermark;
         let had = follower.last.map_or(leader_end, |last| last.leader_end);
         let end =
             fixture.rng.pick(&[leader_end, leader_end, had, had, had + -1, hwm, self.began + -1]);
-        let (end, start) = (end.max(Offset::ZERO), Offset(fixture.rng.pick(&[0, 0, 0, 1])));
+        let end = end.max(Offset::ZERO);
+        let start = Offset(fixture.rng.pick(&[0, 0, 0, 1]));
         let registered = fixture.world.image.brokers[&node].epoch;
         let newest = follower.last.map_or(registered, |last| last.broker_epoch.max(registered));
         let unusual = fixture.rng.pick(&[
@@ -202,8 +209,8 @@ impl ModelTest {
             log_start_offset: start,
             max_bytes: 0,
         };
-        let (reader, budget) =
-            (Reader::Replica(node, broker_epoch), Budget { bytes: 0, at_least_one: false });
+        let reader = Reader::Replica(node, broker_epoch);
+        let budget = Budget { bytes: 0, at_least_one: false };
         let reply =
             fixture.replica.fetch(&fixture.world.ctx(), &part, reader, budget, &mut fixture.out);
         if broker_epoch != BrokerEpoch::NONE && broker_epoch < newest {
@@ -212,7 +219,8 @@ impl ModelTest {
                 "its handling of a stale broker epoch",
             );
         }
-        let (at, last) = (fixture.now(), follower.last);
+        let at = fixture.now();
+        let last = follower.last;
         let then = last.filter(|last| end >= last.leader_end).map(|last| last.at);
         follower.caught_up =
             follower.caught_up.max(if end == leader_end { Some(at) } else { then });
@@ -245,8 +253,9 @@ impl ModelTest {
 
     fn compare(&mut self) -> CheckResult {
         self.fixture.settle()?;
-        let (replica, world, hwm) =
-            (&self.fixture.replica, &self.fixture.world, self.high_watermark);
+        let replica = &self.fixture.replica;
+        let world = &self.fixture.world;
+        let hwm = self.high_watermark;
         expect(replica.high_watermark() == hwm, "its high watermark")?;
         let has_isr = replica.isr_view().is_some_and(|isr| {
             isr.committed == self.fixture.state.isr && *isr.maximal == self.maximal()

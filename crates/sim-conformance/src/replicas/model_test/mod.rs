@@ -171,11 +171,13 @@ impl Fixture {
     fn settle(&mut self) -> CheckResult {
         self.replica.check();
         self.out = Effects::new();
-        let (changes, expected) = (self.replica.take_changes(), std::mem::take(&mut self.changes));
+        let changes = self.replica.take_changes();
+        let expected = std::mem::take(&mut self.changes);
         if changes != expected {
             return Err(format!("its reported changes: {changes:?}; expected {expected:?}"));
         }
-        let (replica, state) = (&self.replica, &self.state);
+        let replica = &self.replica;
+        let state = &self.state;
         let is_reported = (replica.leader(), replica.leader_epoch())
             == (state.leader, state.leader_epoch)
             && (replica.partition_epoch(), replica.replicas())

@@ -78,7 +78,8 @@ impl ModelTest {
             self.fixture.pass();
         }
         self.wake();
-        let (now, timeout) = (self.fixture.now(), self.fixture.world.config.request_timeout);
+        let now = self.fixture.now();
+        let timeout = self.fixture.world.config.request_timeout;
         let expected =
             self.proposal.as_mut().filter(|it| it.phase == Phase::Unsent).map(|proposal| {
                 proposal.phase = Phase::Sent;
@@ -100,8 +101,10 @@ impl ModelTest {
 
     /// Responds to a proposal. Returns the proposal unless it has ended.
     fn respond(&mut self, mut proposal: Proposal) -> Option<Proposal> {
-        let (fixture, mut sent) = (&mut self.fixture, proposal.request.clone());
-        let (now, other) = (fixture.now(), [ErrorCode::NotController, ErrorCode::RequestTimedOut]);
+        let fixture = &mut self.fixture;
+        let mut sent = proposal.request.clone();
+        let now = fixture.now();
+        let other = [ErrorCode::NotController, ErrorCode::RequestTimedOut];
         let errors = [&[ErrorCode::None][..], &REFUSED, &NO_RESPONSE, &DECIDED, &other];
         let errors = errors[fixture.rng.pick(&[0, 0, 0, 1, 1, 1, 2, 2, 3, 4])];
         let error = fixture.rng.pick(errors);
@@ -120,8 +123,8 @@ impl ModelTest {
             1 => reply.leader_epoch.0 += 1,
             2 => reply.partition_epoch = PartitionEpoch(sent.partition_epoch.0 - 1),
             3 => {
-                (reply.partition_epoch, reply.isr) =
-                    (sent.partition_epoch, fixture.state.isr.to_vec())
+                reply.partition_epoch = sent.partition_epoch;
+                reply.isr = fixture.state.isr.to_vec();
             }
             _ => {}
         }
@@ -134,8 +137,8 @@ impl ModelTest {
         if sent != proposal.request {
             return Some(proposal);
         } else if error.is_ok() && is_current {
-            (fixture.state.partition_epoch, fixture.state.isr) =
-                (reply.partition_epoch, reply.isr.into());
+            fixture.state.partition_epoch = reply.partition_epoch;
+            fixture.state.isr = reply.isr.into();
             return None;
         } else if REFUSED.contains(&error) && !is_alive {
             return None;

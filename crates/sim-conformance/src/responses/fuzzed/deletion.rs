@@ -21,9 +21,10 @@ impl Fuzzer {
         // These fetches report the followers' log start offsets to the leader.
         live.iter().for_each(|node| self.follow(*node, Offset::ZERO, start));
         live.retain(|node| self.broker.image().brokers.get(node).is_some_and(|it| !it.fenced));
-        let (within, unusual) = (self.offset(), Offset(self.rng.pick(&[-1, -1, -2, 0])));
-        let (before, (topic, partition)) =
-            (self.rng.pick(&[within, within, unusual]), self.partition_ref(self.id));
+        let within = self.offset();
+        let unusual = Offset(self.rng.pick(&[-1, -1, -2, 0]));
+        let before = self.rng.pick(&[within, within, unusual]);
+        let (topic, partition) = self.partition_ref(self.id);
         let replica = self.replica();
         let to = if before == Offset::NONE { replica.high_watermark() } else { before };
         let is_compact = replica.log().config().topic.cleanup_policy == CleanupPolicy::Compact;

@@ -70,7 +70,8 @@ impl Fuzzer {
     /// Sends a consumer fetch whose `min_bytes` the next batch reaches exactly, or misses by one
     /// byte.
     pub(super) fn long_poll(&mut self) -> CheckResult {
-        let (target, other) = (self.partition_ref(self.id), self.any_partition());
+        let target = self.partition_ref(self.id);
+        let other = self.any_partition();
         let is_other =
             find_replica(&self.broker, &other.0, other.1).is_none_or(|it| it.id() != self.id);
         let named = [target].into_iter().chain(is_other.then_some(other));
@@ -100,8 +101,8 @@ impl Fuzzer {
             client_id: None,
             session: None,
         };
-        let (is_enough, before) =
-            (self.rng.chance(1, 2), expected_partitions(&fetch, &self.broker));
+        let is_enough = self.rng.chance(1, 2);
+        let before = expected_partitions(&fetch, &self.broker);
         if !before.iter().all(|it| NON_COMPLETING.contains(&it.error)) {
             return Ok(());
         }
@@ -255,7 +256,8 @@ fn position(
     broker: &Broker,
 ) -> Result<Option<LogPoint>, ErrorCode> {
     fence(replica, part.current_leader_epoch).map_or(Ok(()), Err)?;
-    let (from, last) = (part.fetch_offset, part.last_fetched_epoch);
+    let from = part.fetch_offset;
+    let last = part.last_fetched_epoch;
     if last > replica.leader_epoch() {
         return Err(ErrorCode::OffsetOutOfRange);
     }
@@ -293,7 +295,8 @@ fn read(
     before: u32,
     reply: &mut FetchedPartition,
 ) {
-    let (from, end) = (part.fetch_offset, fetchable_end(replica, fetch));
+    let from = part.fetch_offset;
+    let end = fetchable_end(replica, fetch);
     let budget = part.max_bytes.min(fetch.max_bytes.saturating_sub(before));
     let mut taken: Option<LogRange> = None;
     for batch in replica.log().batches().filter(|batch| (from..end).contains(&batch.last)) {
@@ -301,11 +304,12 @@ fn read(
         if bytes + batch.size > budget && before + bytes > 0 {
             break;
         }
-        let (to, bytes) = (batch.last.next(), bytes + batch.size);
+        let to = batch.last.next();
+        let bytes = bytes + batch.size;
         taken = Some(LogRange { log: replica.log().id(), from, to, bytes });
     }
     if let Some(range) = taken {
-        (reply.aborted, reply.records) =
-            (aborted(replica, fetch, from, range.to), Records::Stored(range));
+        reply.aborted = aborted(replica, fetch, from, range.to);
+        reply.records = Records::Stored(range);
     }
 }

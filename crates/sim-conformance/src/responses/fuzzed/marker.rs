@@ -30,7 +30,8 @@ impl Fuzzer {
             partitions: vec![self.partition_ref(self.id)],
             version: self.rng.pick(&[TransactionVersion::V1, TransactionVersion::V2]),
         };
-        let (open, end) = (known.transaction_start, log.end_offset());
+        let open = known.transaction_start;
+        let end = log.end_offset();
         // In transaction version 2, the marker of an open transaction has a newer epoch than its
         // records.
         let is_old =

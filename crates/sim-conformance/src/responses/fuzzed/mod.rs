@@ -66,7 +66,8 @@ pub fn probe(
     now: Now,
     cx: &mut CheckContext<'_>,
 ) {
-    let (broker, rng) = (broker.clone(), Rng::from_number(!now.mono.as_nanos()));
+    let broker = broker.clone();
+    let rng = Rng::from_number(!now.mono.as_nanos());
     let mut fuzzer = Fuzzer { broker, now, rng, id, conn: u64::MAX, out: Effects::new() };
     waiting.for_each(|conn| fuzzer.step(Input::Closed { conn }));
     let mismatch = fuzzer.try_all(stored, cx).err();
@@ -127,8 +128,10 @@ impl Fuzzer {
 
     /// Picks an offset within the log, or next to a boundary such as the high watermark.
     fn offset(&mut self) -> Offset {
-        let (replica, log) = (self.replica(), self.replica().log());
-        let (start, end) = (log.start_offset(), log.end_offset());
+        let replica = self.replica();
+        let log = self.replica().log();
+        let start = log.start_offset();
+        let end = log.end_offset();
         let began = replica.epoch_start().unwrap_or(end);
         let boundaries =
             [start, replica.last_stable_offset(), replica.high_watermark(), began, end];
@@ -146,7 +149,8 @@ impl Fuzzer {
 
     fn send(&mut self, request: Request) -> SentRequest {
         self.conn -= 1;
-        let (conn, request) = (ConnId::inbound(self.conn), Arc::new(request));
+        let conn = ConnId::inbound(self.conn);
+        let request = Arc::new(request);
         let sent = SentRequest { conn, request: Arc::clone(&request), since: self.out.len() };
         self.step(Input::Request { from: conn, correlation: CorrelationId(0), request });
         sent
@@ -167,7 +171,8 @@ impl Fuzzer {
         if holds {
             return Ok(());
         }
-        let (request, reply) = (&sent.request, self.response(sent));
+        let request = &sent.request;
+        let reply = self.response(sent);
         Err(format!("responded to {request:?} with {reply:?}; expected: {expected:?}"))
     }
 
@@ -250,7 +255,8 @@ impl Fuzzer {
     /// Fetches as each follower in turn, and checks that the write gets its response exactly when
     /// the high watermark reaches `required`.
     fn replicate(&mut self, sent: &SentRequest, required: Offset) -> CheckResult {
-        let (mut followers, end) = (self.followers(), self.replica().log().end_offset());
+        let mut followers = self.followers();
+        let end = self.replica().log().end_offset();
         let is_new = self.effects(sent).iter().any(|it| matches!(it, Effect::Append { .. }));
         let first = self.rng.index(followers.len().max(1));
         followers.rotate_left(first);

@@ -34,7 +34,8 @@ impl Fuzzer {
             return Ok(());
         }
         let (topic, partition) = self.partition_ref(self.id);
-        let (current_leader_epoch, spec) = (self.leader_epoch(), self.draw_spec(stored));
+        let current_leader_epoch = self.leader_epoch();
+        let spec = self.draw_spec(stored);
         let query = ListOffsetsPartition { topic, partition, current_leader_epoch, spec };
         let isolation = self.rng.pick(&[Isolation::ReadUncommitted, Isolation::ReadCommitted]);
         let is_duplicate = self.rng.chance(1, 16);
@@ -75,7 +76,8 @@ impl Fuzzer {
 
     /// Serves the clone's disk reads until the request has a response.
     fn load(&mut self, sent: &SentRequest, stored: &[Stored]) {
-        let (log_id, mut seen) = (self.replica().log().id(), sent.since);
+        let log_id = self.replica().log().id();
+        let mut seen = sent.since;
         for _ in stored {
             let mut effects = self.out.as_slice()[seen..].iter();
             let requested = effects.find_map(|effect| {
@@ -84,7 +86,8 @@ impl Fuzzer {
             });
             let Some(batch) = requested.filter(|_| self.response(sent).is_none()) else { return };
             seen = self.out.len();
-            let (from, batches) = (batch.header.base_offset, Arc::from([batch.bytes.clone()]));
+            let from = batch.header.base_offset;
+            let batches = Arc::from([batch.bytes.clone()]);
             self.step(Input::Loaded { log: log_id, from, batches });
         }
     }
@@ -103,7 +106,8 @@ fn find(
     stored: &[Stored],
 ) -> Result<OffsetMatch, ErrorCode> {
     fence(replica, query.current_leader_epoch).map_or(Ok(()), Err)?;
-    let (start, end) = (replica.log().start_offset(), readable_end(replica, isolation));
+    let start = replica.log().start_offset();
+    let end = readable_end(replica, isolation);
     // KIP-207: a new leader's high watermark may be behind offsets that clients have seen.
     let lags = replica.epoch_start() > Some(replica.high_watermark());
     let kept = || stored.iter().filter(|it| it.header.last_offset() >= start);
@@ -122,7 +126,8 @@ fn find(
         OffsetSpec::At(time) => time,
     };
     for batch in kept().filter(|it| it.header.max_timestamp >= time) {
-        let (header, first) = (&batch.header, batch.header.base_offset.max(start));
+        let header = &batch.header;
+        let first = batch.header.base_offset.max(start);
         if first >= end {
             return if lags { Err(ErrorCode::OffsetNotAvailable) } else { Ok(NO_MATCH) };
         }

@@ -65,7 +65,8 @@ impl Fuzzer {
             }
             2 => Request::DescribeLogDirs(DescribeLogDirsRequest { partitions: None }),
             3 => {
-                let (node, broker_epoch) = (self.broker.setup().server.node, self.broker.epoch());
+                let node = self.broker.setup().server.node;
+                let broker_epoch = self.broker.epoch();
                 let partitions = Vec::new();
                 Request::AlterPartition(AlterPartitionRequest { node, broker_epoch, partitions })
             }
@@ -76,7 +77,8 @@ impl Fuzzer {
             7 => {
                 let kinds =
                     [Some(CoordinatorKind::Group), Some(CoordinatorKind::Transaction), None];
-                let (kind, keys) = (self.rng.pick(&kinds), vec!["stray".into(), "astray".into()]);
+                let kind = self.rng.pick(&kinds);
+                let keys = vec!["stray".into(), "astray".into()];
                 Request::FindCoordinator(FindCoordinatorRequest { kind, keys })
             }
             4 | 5 => {

@@ -108,7 +108,8 @@ impl Fuzzer {
             BrokerCompression::Producer | BrokerCompression::Uncompressed
         );
         if self.rng.chance(1, 4) {
-            (draft.flaw, draft.is_transactional) = (Some(self.rng.pick(&BatchDefect::ALL)), false);
+            draft.flaw = Some(self.rng.pick(&BatchDefect::ALL));
+            draft.is_transactional = false;
         } else if is_plain && limit <= MAX_PADDED_BYTES && self.rng.chance(1, 6) {
             let target_size = limit + self.rng.index(2);
             // The second pass corrects for the length fields, which grow with the value.
@@ -122,10 +123,12 @@ impl Fuzzer {
 
     /// Picks a producer, usually one that the log has state for, and a record count.
     fn draw_sender(&mut self) -> (Option<Sender>, i64) {
-        let (log, count) = (self.replica().log().clone(), self.rng.pick(&[1, 2, 3]));
+        let log = self.replica().log().clone();
+        let count = self.rng.pick(&[1, 2, 3]);
         let all: Vec<(ProducerId, &Producer)> = log.producers().iter().collect();
         if all.is_empty() || self.rng.chance(1, 6) {
-            let (id, epoch) = (ProducerId(i64::MAX), ProducerEpoch(1));
+            let id = ProducerId(i64::MAX);
+            let epoch = ProducerEpoch(1);
             let new =
                 Sender { id, epoch, sequence: self.rng.pick(&[0, 1, log.config().sequence_max]) };
             return (self.rng.pick(&[None, Some(new)]), count);
@@ -173,7 +176,8 @@ impl Fuzzer {
     /// Returns all errors that apply to a batch, regardless of its producer. The response may
     /// report any of them.
     fn causes(&self, draft: &BatchSpec, part: &ProducePartition, acks: Acks) -> Vec<ErrorCode> {
-        let (replica, topic) = (self.replica(), &self.replica().log().config().topic);
+        let replica = self.replica();
+        let topic = &self.replica().log().config().topic;
         let size = u32::try_from(part.records.chunks()[0].len()).unwrap_or(u32::MAX);
         let is_ahead = topic.message_timestamp_type == TimestampType::CreateTime
             && draft.timestamp.0 - self.now.wall.0 > topic.message_timestamp_after_max_ms;

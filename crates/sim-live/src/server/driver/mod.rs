@@ -149,8 +149,14 @@ impl Driver {
         setup: &Setup,
         record: Option<PathBuf>,
     ) -> Result<Driver, String> {
-        let (host, advertised) = (IpAddr::from([127, 0, 0, 1]), "127.0.0.1".into());
-        let placement = Placement { label: String::new(), host, advertised, port: 0, record };
+        let host = IpAddr::from([127, 0, 0, 1]);
+        let placement = Placement {
+            label: String::new(),
+            host,
+            advertised: "127.0.0.1".into(),
+            port: 0,
+            record,
+        };
         let mut driver = Driver::boot(setup, placement, clock)?;
         driver.session.is_observed = true;
         driver.start_recording(setup)?;
@@ -226,7 +232,8 @@ impl Driver {
         first: u16,
     ) -> Result<String, ServerError> {
         let listener = self.listeners.entry(index).or_default();
-        (listener.client, listener.first) = (client, first);
+        listener.client = client;
+        listener.first = first;
         if listener.ports.is_empty() {
             for broker in 1..=self.session.run.scenario.cluster.brokers {
                 self.open_port(index, broker, first)?;
@@ -261,12 +268,13 @@ impl Driver {
         self.clock.add_server(address.port());
         let id = (index, broker);
         let (sender, is_up) = watch::channel(true);
-        let (mailbox, count) = (self.mailbox(), Arc::clone(&self.connections));
+        let mailbox = self.mailbox();
+        let count = Arc::clone(&self.connections);
         let security = self.security.clone();
         let task =
             tokio::spawn(Port { id, address, is_up, mailbox, count, security }.serve(socket));
-        let (host, listener) =
-            (&self.placement.advertised, self.listeners.entry(index).or_default());
+        let host = &self.placement.advertised;
+        let listener = self.listeners.entry(index).or_default();
         let endpoint = Endpoint { host: Arc::clone(host), port: address.port() };
         listener.addresses.insert(NodeId(broker.cast_signed()), endpoint);
         listener.ports.insert(broker, (sender, task));
@@ -319,7 +327,8 @@ impl Driver {
 
     /// Advances the session to `self.now`, and passes on its outputs. Returns whether it had any.
     fn advance(&mut self) -> bool {
-        let (waiters, mut satisfied) = (&mut self.waiters, Vec::new());
+        let waiters = &mut self.waiters;
+        let mut satisfied = Vec::new();
         let mut observe = |session: &Session| {
             satisfied.extend(waiters.extract_if(.., |waiter| session.is_true(&waiter.condition)));
         };

@@ -141,7 +141,8 @@ impl Connection {
         if let Body::Request(request) = &incoming.body {
             backend.admit(&self.client, request, &proxy.image).map_err(ProxyError::Backend)?;
         }
-        let (correlation, now) = (CorrelationId(self.received), proxy.now());
+        let correlation = CorrelationId(self.received);
+        let now = proxy.now();
         let mut exchange = Exchange::new(correlation, incoming.head, incoming.body, now, frame);
         if relay::is_versions_request(&exchange.context) {
             // The broker must say which versions it has.
@@ -228,7 +229,8 @@ impl Connection {
         proxy: &mut Proxy,
         backend: &mut dyn Backend,
     ) -> Result<Gate, ProxyError> {
-        let (exchange, client) = (&mut self.exchanges[index], &self.client);
+        let exchange = &mut self.exchanges[index];
+        let client = &self.client;
         if exchange.request.is_none() {
             return Ok(Gate::of_handshake(&mut proxy.rules, client));
         }
@@ -257,7 +259,10 @@ impl Connection {
     }
 
     fn deliver(&self, proxy: &mut Proxy, exchange: &Exchange) -> Result<(), ProxyError> {
-        let (Some(reply), Some(to_client)) = (&exchange.reply, &self.to_client) else {
+        let Some(reply) = &exchange.reply else {
+            return Ok(());
+        };
+        let Some(to_client) = &self.to_client else {
             return Ok(());
         };
         let bytes = match reply {

@@ -295,7 +295,9 @@ impl Proxy {
                     connection.on_response(proxy, backend, frame)
                 })?;
             }
-            Event::BrokerClosed { conn } => drop(self.connections.remove(&conn)),
+            Event::BrokerClosed { conn } => {
+                self.connections.remove(&conn);
+            }
             Event::Unreachable { address, error } => {
                 return Err(ProxyError::Unreachable { address, source: error });
             }

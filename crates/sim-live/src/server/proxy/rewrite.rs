@@ -98,7 +98,9 @@ mod tests {
     fn a_client_never_gets_the_address_of_a_broker() {
         let endpoint = |port| Endpoint { host: "127.0.0.1".into(), port };
         let found = |key: &str, node, port| {
-            let (key, error, endpoint) = (key.into(), ErrorCode::None, Some(endpoint(port)));
+            let key = key.into();
+            let error = ErrorCode::None;
+            let endpoint = Some(endpoint(port));
             let coordinators = vec![FoundCoordinator { key, error, node: NodeId(node), endpoint }];
             Response::FindCoordinator(FindCoordinatorResponse { coordinators })
         };

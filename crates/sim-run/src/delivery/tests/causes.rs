@@ -216,7 +216,8 @@ workload.every = "100ms"
 group = { commit = "sync", poison = "1/10" }
 phases = { safety = "5s", liveness = "25s" }
 "#;
-    let (text, fix) = ("always fails on orders-0 offset", "group.on-poison=dead-letter");
+    let text = "always fails on orders-0 offset";
+    let fix = "group.on-poison=dead-letter";
     let claimed = format!("{lines}claims = {{ blocked = \"20s\", skipped = 0 }}");
     assert_fixed(&claimed, "blocked", "poison-record", text, fix);
     assert_fixed(lines, "L0", "poison-record", text, fix);

@@ -42,7 +42,8 @@ const FAULTS: [&str; 7] = ["crash", "power", "shutdown", "isolate", "pause", "wi
 
 /// Draws the `--set` arguments of one case.
 fn draw(rng: &mut Rng) -> Vec<String> {
-    let (mut set, mut actions) = (Vec::new(), Vec::new());
+    let mut set = Vec::new();
+    let mut actions = Vec::new();
     for (index, (name, synonym, values)) in TOPIC.into_iter().enumerate() {
         // The controller acts only on the first two settings.
         let controller = (index < 2).then(|| format!("controller.{synonym}"));

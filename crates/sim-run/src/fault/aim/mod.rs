@@ -109,7 +109,8 @@ impl Context<'_> {
 
 impl Aim {
     pub fn new(scenario: &Scenario, seed: Seed) -> Self {
-        let (rng, delays) = (seed.stream("aim", 0, 0), Delays::new(scenario));
+        let rng = seed.stream("aim", 0, 0);
+        let delays = Delays::new(scenario);
         Aim { rng, pending: Vec::new(), delays, election: None }
     }
 
@@ -123,7 +124,8 @@ impl Aim {
         cx: &mut Context<'_>,
     ) {
         let every = cx.survivors.faults.sources[source].settings.every;
-        let (earliest, drawn) = (cx.now + every.low(), cx.now + pause);
+        let earliest = cx.now + every.low();
+        let drawn = cx.now + pause;
         let latest = (cx.now + every.high()).min(cx.end).max(drawn);
         // A risk needs time to occur, even if the range is a single point.
         let selects = cx.now + pause.min(latest.since(cx.now).saturating_sub(self.delays.short));
@@ -210,7 +212,10 @@ impl Aim {
                 }
                 State::Idle | State::AwaitsRareRisk => match self.select(&fault, cx) {
                     Some(exposure) => self.wait_for(exposure, &mut fault, cx),
-                    None => (fault.state, fault.wake) = (State::Ready(None), fault.drawn),
+                    None => {
+                        fault.state = State::Ready(None);
+                        fault.wake = fault.drawn;
+                    }
                 },
                 State::Selected(exposure) | State::Awaits(exposure) if cx.now < fault.latest => {
                     self.wait_for(exposure, &mut fault, cx);
@@ -268,7 +273,8 @@ impl Aim {
             if let Some(id) = fault.delay.take_if(|_| cx.now + self.delays.short < fault.drawn) {
                 self.delays.end_by(id, cx.now);
             }
-            (fault.state, fault.wake) = (State::Ready(Some(exposure)), fault.drawn);
+            fault.state = State::Ready(Some(exposure));
+            fault.wake = fault.drawn;
             return;
         }
         if fault.delay.is_none() && cx.survivors.needs_delay(fault.source) {

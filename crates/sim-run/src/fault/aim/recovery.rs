@@ -62,8 +62,10 @@ impl Aim {
             Exposure { risk: Risk::UnreplicatedRecords, process: self.rng.pick(&leaders) };
         if cx.survivors.can_hit(fault.source, exposure) {
             self.delays.responses_to(Api::Fetch, view.cluster.only(broker), until, cx);
-            (fault.drawn, fault.latest) = (begins, fault.latest.min(until));
-            (fault.state, fault.wake) = (State::Selected(exposure), fault.selects.min(begins));
+            fault.drawn = begins;
+            fault.latest = fault.latest.min(until);
+            fault.state = State::Selected(exposure);
+            fault.wake = fault.selects.min(begins);
         }
     }
 

@@ -208,7 +208,8 @@ impl RiskMonitor {
         let History { count, last, interval } = self.history.entry(exposure).or_insert(first);
         let gap = now.since(*last);
         *interval = if *count > 1 { (*interval + gap) / 2 } else { gap };
-        (*count, *last) = (*count + 1, now);
+        *count = *count + 1;
+        *last = now;
     }
 
     pub fn has_news(&self) -> bool {

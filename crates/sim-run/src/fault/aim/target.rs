@@ -60,7 +60,8 @@ impl Survivors<'_> {
     fn targeted(&self, index: usize, Exposure { risk, process }: Exposure) -> Option<Source> {
         /// Some faults draw their processes themselves, and need several attempts.
         const ATTEMPTS: usize = 8;
-        let (view, mut source) = (self.view, self.faults.sources[index].clone());
+        let view = self.view;
+        let mut source = self.faults.sources[index].clone();
         let settings = &mut source.settings;
         let moves_leaders = matches!(settings.kind, FaultKind::Elect | FaultKind::Reassign);
         let needs_coordinator = settings.target == Target::TransactionCoordinator;
@@ -91,7 +92,8 @@ impl Survivors<'_> {
 impl Faults {
     /// Begins an aimed fault. If it can no longer hit its target, it begins unaimed.
     pub(crate) fn begin_aimed(&mut self, fault: &ReadyFault, view: View<'_>) -> Task {
-        let (index, survivors) = (fault.source, Survivors { view, faults: self });
+        let index = fault.source;
+        let survivors = Survivors { view, faults: self };
         let settings = self.sources[index].settings.clone();
         if let Some(targeted) = fault.exposure.and_then(|it| survivors.targeted(index, it)) {
             self.sources[index] = targeted;

@@ -68,8 +68,12 @@ pub struct Diagram {
 impl Diagram {
     #[must_use]
     pub fn new(cluster: Cluster) -> Self {
-        let (flights, tracks) = (Flights::default(), Tracks::default());
-        Diagram { cluster, rows: Vec::new(), flights, tracks }
+        Diagram {
+            cluster,
+            rows: Vec::new(),
+            flights: Flights::default(),
+            tracks: Tracks::default(),
+        }
     }
 
     /// Returns each message as its sending row, receiving row and API name.
@@ -85,7 +89,9 @@ impl Diagram {
             0 => number.to_string(),
             more => format!("{number}.{more}"),
         };
-        let (p, text, notes) = (p.map(|process| process.0), text.to_owned(), Vec::new());
+        let p = p.map(|process| process.0);
+        let text = text.to_owned();
+        let notes = Vec::new();
         let ns = world.now().as_nanos();
         self.rows.push(Row { number, n, ns, p, kind, what: text, notes, past: false });
     }
@@ -151,7 +157,8 @@ impl Diagram {
         if let (Setup::External, [effect], Some(row)) =
             (world.config(process), effects, self.rows.last_mut())
         {
-            (row.kind, row.what) = (Kind::Message, relayed(effect));
+            row.kind = Kind::Message;
+            row.what = relayed(effect);
         }
         self.tracks.effects(at, world, process, effects, &self.cluster);
     }

@@ -155,10 +155,12 @@ impl Tracks {
         };
         if let Event::LeaderStarted { partition, leader_epoch, .. } = event {
             let step = self.replica(*partition, process).step(at);
-            (step.role, step.epoch) = (Some("leader"), Some(leader_epoch.0));
+            step.role = Some("leader");
+            step.epoch = Some(leader_epoch.0);
         } else if let Event::FollowerStarted { partition, leader_epoch, .. } = event {
             let step = self.replica(*partition, process).step(at);
-            (step.role, step.epoch) = (Some("follower"), Some(leader_epoch.0));
+            step.role = Some("follower");
+            step.epoch = Some(leader_epoch.0);
             step.isr = Some(String::new());
         } else if let Event::HighWatermark { partition, offset, .. } = event {
             self.replica(*partition, process).step(at).hw = Some(offset.0);
@@ -232,7 +234,8 @@ impl Replica {
                 RaftRole::Resigned | RaftRole::Unattached => "no leader",
             };
             let step = self.step(at);
-            (step.role, step.epoch) = (Some(role), Some(epoch.0));
+            step.role = Some(role);
+            step.epoch = Some(epoch.0);
         } else if let Event::QuorumHighWatermark { offset, .. } = event {
             self.step(at).hw = Some(offset.0);
         }
@@ -247,7 +250,8 @@ impl Replica {
 
     fn append(&mut self, at: usize, batch: &bytes::Bytes) {
         let Ok(header) = BatchHeader::parse(batch) else { return };
-        let (from, to) = (header.base_offset.0, header.last_offset().0);
+        let from = header.base_offset.0;
+        let to = header.last_offset().0;
         let records: Vec<String> =
             RecordId::in_batch(batch).map(|(id, _)| id.to_string()).collect();
         let text = match (Control::read(batch), records.is_empty()) {
@@ -271,6 +275,7 @@ impl Replica {
         }
         self.end = to;
         let step = self.step(at);
-        (step.cut, step.end) = (Some(to), Some(to));
+        step.cut = Some(to);
+        step.end = Some(to);
     }
 }

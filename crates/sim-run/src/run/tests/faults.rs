@@ -197,7 +197,8 @@ fn a_start_during_shutdown_waits_for_the_shutdown() {
 fn clients_still_reach_a_server_that_is_stranded() {
     for seed in 0..4 {
         let run = after_first_fault_of("kind = \"strand\"", seed);
-        let (victim, cut) = (run.faults.sources[0].away[0], blocked(&run));
+        let victim = run.faults.sources[0].away[0];
+        let cut = blocked(&run);
         let is_server = |process| run.cluster.node(process).is_some();
         assert!(!cut.is_empty());
         assert!(

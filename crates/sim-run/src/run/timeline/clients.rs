@@ -43,7 +43,8 @@ pub fn describe_event(event: &ClientEvent) -> (Option<ProcessName>, Vec<Descript
             transacts(transaction.source, Weight::Minor, text)
         }
         ClientEvent::Ended(transaction, decided, outcome) => {
-            let (kind, number) = (decision(*decided == Decision::Commit), transaction.number);
+            let kind = decision(*decided == Decision::Commit);
+            let number = transaction.number;
             let result = failure(outcome).unwrap_or_else(|| "has succeeded".into());
             let text = format!("reports that the {kind} of its transaction {number} {result}");
             transacts(transaction.source, Weight::Routine, text)
@@ -95,7 +96,8 @@ fn failure(outcome: &Outcome) -> Option<String> {
 fn ranges(records: &[ConsumedRecord]) -> impl Iterator<Item = (String, Offset, Offset)> {
     let parts = records.chunk_by(|a, b| (&a.topic, a.partition) == (&b.topic, b.partition));
     parts.map(|all| {
-        let (first, last) = (&all[0], &all[all.len() - 1]);
+        let first = &all[0];
+        let last = &all[all.len() - 1];
         (format!("{}-{}", first.topic, first.partition), first.offset, last.offset)
     })
 }

@@ -76,7 +76,8 @@ impl Joined {
     }
 
     fn has_step_of(&self, entry: &Entry) -> bool {
-        let (line, other) = (&self.first.line, &entry.line);
+        let line = &self.first.line;
+        let other = &entry.line;
         (line.at, &line.who) == (other.at, &other.who)
             && !line.who.is_empty()
             && other.fault.is_none()
@@ -90,7 +91,8 @@ impl Joined {
         let _ = write!(self.first.line.what, "; {}", entry.line.what);
         self.score = self.score.max(score);
         self.first.weight = self.first.weight.max(entry.weight);
-        (self.first.entity, self.first.shape) = (entry.entity, entry.shape);
+        self.first.entity = entry.entity;
+        self.first.shape = entry.shape;
         if let Shape::FollowUp(_, extent) = self.first.shape {
             self.first.shape = Shape::Write(extent);
         }
@@ -115,7 +117,8 @@ impl Joined {
             let same = left.extract_if(.., |other| other.verb == verb && other.extent == extent);
             let mut processes: Vec<&str> = same.map(|it| &*it.process).collect();
             processes.sort_unstable();
-            let (text, processes) = (verb.text(), processes.join(", "));
+            let text = verb.text();
+            let processes = processes.join(", ");
             line.what += &match (verb, self.first.shape) {
                 // On a line about a read or a copy, the acknowledgment needs its own subject.
                 (Verb::Acknowledged, Shape::FollowUp(..)) => {

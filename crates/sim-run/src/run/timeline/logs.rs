@@ -91,9 +91,12 @@ impl Logs {
         header: &BatchHeader,
         batch: &Bytes,
     ) -> Vec<Description> {
-        let (first, last, epoch) = (header.base_offset, header.last_offset(), header.leader_epoch);
+        let first = header.base_offset;
+        let last = header.last_offset();
+        let epoch = header.leader_epoch;
         self.ends.insert((server.process, log), Offset(last.0 + 1));
-        let (name, entity) = (name(log), entity(log, Entity::Records));
+        let name = name(log);
+        let entity = entity(log, Entity::Records);
         if !self.written.insert((log, first, epoch.0, header.crc)) {
             let described =
                 entity.describe(Weight::Routine, format!("copies {name} up to offset {last}"));
@@ -153,7 +156,9 @@ pub fn disk_result(server: Server<'_>, input: &Input) -> Option<Description> {
 
 /// Describes the content of a batch, with its producer ID, epoch and sequence number.
 pub fn content(header: &BatchHeader, batch: &Bytes) -> (String, Option<Detail>) {
-    let (id, epoch, sequence) = (header.producer_id, header.producer_epoch, header.base_sequence);
+    let id = header.producer_id;
+    let epoch = header.producer_epoch;
+    let sequence = header.base_sequence;
     let producer = format!("producer id {id}, epoch {epoch}");
     let (records, numbers) = match Control::read(batch) {
         Some(Control::Commit { .. }) => ("a commit marker".into(), format!(" ({producer})")),

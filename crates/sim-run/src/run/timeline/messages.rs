@@ -50,7 +50,8 @@ pub fn purposes(request: &Request, cluster: &Cluster) -> Vec<Purpose> {
     } else if let Request::Fetch(FetchRequest { replica: Some(_), partitions, .. }) = request {
         let parts = partitions.iter().map(|requested| {
             let part = partition(&requested.topic, requested.partition);
-            let (offset, epoch) = (requested.fetch_offset, requested.current_leader_epoch);
+            let offset = requested.fetch_offset;
+            let epoch = requested.current_leader_epoch;
             let text = format!("to fetch {part} from offset {offset} in leader epoch {epoch}");
             Purpose::new(Entity::Replicas(part), text)
         });
@@ -65,8 +66,10 @@ pub fn purposes(request: &Request, cluster: &Cluster) -> Vec<Purpose> {
     } else if let Request::WriteTxnMarkers(write) = request {
         let markers = write.markers.iter().flat_map(|marker| {
             marker.partitions.iter().map(move |(topic, number)| {
-                let (part, kind) = (partition(topic, *number), decision(marker.commit));
-                let (epoch, of) = (marker.producer_epoch, marker.coordinator_epoch);
+                let part = partition(topic, *number);
+                let kind = decision(marker.commit);
+                let epoch = marker.producer_epoch;
+                let of = marker.coordinator_epoch;
                 let epochs = format!("producer epoch {epoch}, coordinator epoch {of}");
                 let text = format!("to mark the {kind} in {part} ({epochs})");
                 Purpose::new(Entity::Records(part.clone()), text)
@@ -80,7 +83,8 @@ pub fn purposes(request: &Request, cluster: &Cluster) -> Vec<Purpose> {
 
 fn purpose(request: &Request) -> Option<Purpose> {
     Some(if let Request::EndTxn(end) = request {
-        let (kind, epoch) = (decision(end.commit), end.producer_epoch);
+        let kind = decision(end.commit);
+        let epoch = end.producer_epoch;
         let text = format!("to {kind} its transaction (epoch {epoch})");
         Purpose::new(Entity::Transaction(end.transactional_id.to_string()), text)
     } else if let Request::InitProducerId(init) = request {
@@ -195,7 +199,9 @@ pub fn responded(
         && response.granted
         && !vote.pre_vote
     {
-        let (epoch, end, last) = (vote.epoch, vote.last.offset, vote.last.epoch);
+        let epoch = vote.epoch;
+        let end = vote.last.offset;
+        let last = vote.last.epoch;
         let text =
             format!("votes in epoch {epoch} for {peer}, whose log ends at {end} with epoch {last}");
         vec![Entity::Quorum.describe(Weight::Change, text)]
@@ -210,7 +216,8 @@ fn fetched(fetch: &FetchRequest, response: &FetchedPartition, peer: &str) -> Opt
         let mut requested = fetch.partitions.iter();
         let requested = requested
             .find(|it| it.topic == response.topic && it.partition == response.partition)?;
-        let (end, last) = (requested.fetch_offset, requested.last_fetched_epoch);
+        let end = requested.fetch_offset;
+        let last = requested.last_fetched_epoch;
         let text = format!(
             "reports to {peer} (log end {end}, last epoch {last}) that their logs of {} diverge: \
              epoch {} ends at {}",

@@ -80,8 +80,14 @@ struct Entry {
 impl Entry {
     /// Creates an entry that is not a step of a process, and may affect anything.
     fn global(line: Line, weight: Weight) -> Entry {
-        let (entity, shape) = (Entity::Everything, Shape::Line);
-        Entry { line, process: None, entity, weight, shape, detail: None }
+        Entry {
+            line,
+            process: None,
+            entity: Entity::Everything,
+            weight,
+            shape: Shape::Line,
+            detail: None,
+        }
     }
 }
 
@@ -153,7 +159,8 @@ impl Timeline {
 
     /// Records a fault that is not an action of the scenario language.
     pub fn injected(&mut self, world: &World<Process>, text: &str) {
-        let (at, fault) = (Moment::of(world), Some(self.faults.len()));
+        let at = Moment::of(world);
+        let fault = Some(self.faults.len());
         let line = Line { at, who: String::new(), what: text.into(), fault };
         self.faults.push(line.clone());
         self.entries.push(Entry::global(line, Weight::Anomaly));
@@ -182,7 +189,8 @@ impl Timeline {
     }
 
     pub fn delivered(&mut self, world: &World<Process>, process: ProcessId, input: &Input) {
-        let (at, step) = (Moment::of(world), self.steps.len());
+        let at = Moment::of(world);
+        let step = self.steps.len();
         if let Some((sender, sent)) = self.steps.last().copied() {
             let lost = self.network.lost(world);
             self.push(sent, Some(sender), lost);

@@ -57,7 +57,8 @@ fn replica(event: &Event, server: Server<'_>) -> Option<Description> {
     } else if let Event::Isr { partition: id, view } = event {
         let image = server.world.node(server.process)?.broker()?.image();
         let least = image.topic_config(id.topic)?.min_insync_replicas;
-        let (epoch, isr) = (view.leader_epoch, nodes(&view.committed, server.cluster));
+        let epoch = view.leader_epoch;
+        let isr = nodes(&view.committed, server.cluster);
         let text = format!("leads {id} in epoch {epoch}: ISR {isr}, min.insync.replicas={least}");
         let described = Entity::Replicas(id.to_string()).describe(Weight::Anomaly, text);
         described.shaped(Shape::State).with_detail(first_leader(epoch))
@@ -98,7 +99,8 @@ fn voter(event: &Event, server: Server<'_>) -> Option<Description> {
 /// Describes a transaction state change. It takes effect once the coordinator's log is replicated
 /// up to it.
 fn transaction(note: &TransactionNote) -> Description {
-    let (id, state) = (&note.transactional_id, note.to.name());
+    let id = &note.transactional_id;
+    let state = note.to.name();
     let entity = Entity::Transaction(id.to_string());
     if note.committed {
         let described = entity.describe(Weight::Minor, format!("has {state} of {id} replicated"));

@@ -90,7 +90,8 @@ impl Timeline {
         let mut arrows: Vec<_> = arrows.filter_map(|(from, to, _)| Some((to?, from))).collect();
         arrows.sort_unstable();
         for (to, from) in arrows.into_iter().rev() {
-            let ((receiver, received), (sender, sent)) = (self.steps[to], self.steps[from]);
+            let (receiver, received) = self.steps[to];
+            let (sender, sent) = self.steps[from];
             if past.get(&receiver) >= Some(&received) {
                 let known = past.entry(sender).or_insert(sent);
                 *known = sent.max(*known);
@@ -131,7 +132,8 @@ impl<'a> Scope<'a> {
         all: impl Iterator<Item = &'a Entity>,
         shards: &'a BTreeMap<Entity, String>,
     ) -> Self {
-        let (mut partitions, mut groups) = (BTreeSet::new(), BTreeSet::new());
+        let mut partitions = BTreeSet::new();
+        let mut groups = BTreeSet::new();
 
         for entity in all {
             if let Entity::Records(part) | Entity::Replicas(part) = entity {

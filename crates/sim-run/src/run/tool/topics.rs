@@ -21,7 +21,8 @@ impl Tool<'_> {
     /// empty, with a duplicate, or with an unknown broker.
     fn replicas(&mut self) -> Vec<NodeId> {
         let brokers: Vec<NodeId> = self.view.image.brokers.keys().copied().collect();
-        let (first, count) = (self.rng.index(brokers.len().max(1)), self.rng.pick(&[3, 3, 3, 2]));
+        let first = self.rng.index(brokers.len().max(1));
+        let count = self.rng.pick(&[3, 3, 3, 2]);
         let right =
             brokers.iter().cycle().skip(first).take(count.min(brokers.len())).copied().collect();
         self.or_invalid(&[right], &[vec![], vec![NodeId(1); 2], vec![NodeId(1), NodeId(100)]])
@@ -84,7 +85,9 @@ impl Tool<'_> {
     }
 
     pub(super) fn change(&mut self) -> Request {
-        let (name, validate_only, timeout) = (self.scratch_topic(), self.rng.chance(1, 4), TIMEOUT);
+        let name = self.scratch_topic();
+        let validate_only = self.rng.chance(1, 4);
+        let timeout = TIMEOUT;
         match self.rng.below(5) {
             0 => {
                 let id = self.view.image.names.get(&name).copied().unwrap_or_default();
@@ -121,8 +124,8 @@ impl Tool<'_> {
             }
             _ => {
                 let to = self.rng.chance(2, 3).then(|| self.replicas());
-                let (allow_factor_change, partitions) =
-                    (!validate_only, vec![(name, self.or_invalid(&[0], &[9]), to)]);
+                let allow_factor_change = !validate_only;
+                let partitions = vec![(name, self.or_invalid(&[0], &[9]), to)];
                 Request::AlterPartitionReassignments(admin::AlterReassignmentsRequest {
                     timeout,
                     allow_factor_change,

@@ -65,7 +65,8 @@ fn fill(mut stream: &TcpStream, mut buffer: &mut [u8], stop: &dyn Fn() -> bool) 
 }
 
 fn receive(stream: &TcpStream, limit: Duration, is_interrupted: fn() -> bool) -> io::Result<Bytes> {
-    let (started_at, mut prefix) = (Instant::now(), [0; 4]);
+    let started_at = Instant::now();
+    let mut prefix = [0; 4];
     let stop = || started_at.elapsed() >= limit || is_interrupted();
     fill(stream, &mut prefix, &stop)?;
     let length = usize::try_from(i32::from_be_bytes(prefix)).ok().filter(|it| *it <= MAX_RESPONSE);
@@ -264,7 +265,8 @@ impl Client {
             return Ok(*node);
         }
         let request = FindCoordinatorRequest { kind: Some(kind), keys: vec![key.clone()] };
-        let (request, backoff) = (Request::FindCoordinator(request), self.backoff());
+        let request = Request::FindCoordinator(request);
+        let backoff = self.backoff();
         loop {
             let response = self.call(self.any_node(), &request)?;
             if error_in(&response) != Some(ErrorCode::CoordinatorNotAvailable) {

@@ -147,7 +147,8 @@ impl<'a> KafkaCluster<'a> {
             resources.create_topic(&topic.name, topic.partitions, replicas, &settings)?;
         }
         // Any broker gives out producer IDs. This way, a new cluster also creates its coordinators.
-        let (kind, request) = (CoordinatorKind::Group, init_producer(None));
+        let kind = CoordinatorKind::Group;
+        let request = init_producer(None);
         let response = resources.client.call_coordinator(kind, &CLIENT.into(), &request)?;
         let id = body!(InitProducerId, succeeded(response, "get a producer ID")?).producer_id;
         self.recorder.producer =
@@ -237,7 +238,8 @@ impl<'a> KafkaCluster<'a> {
     }
 
     fn note_write(&mut self) {
-        (self.last_write, self.next_read) = (self.now(), Instant::ZERO);
+        self.last_write = self.now();
+        self.next_read = Instant::ZERO;
     }
 
     fn read_offsets(&mut self, history: &mut History) -> Result<(), KafkaError> {

@@ -23,7 +23,8 @@ pub struct Tail {
 
 /// Returns the whole batches of a response. Only `read_committed` shows their outcome.
 fn batches_of(fetched: &FetchedPartition, isolation: Isolation) -> Vec<LogBatch> {
-    let (mut upcoming, mut aborting) = (fetched.aborted.clone(), BTreeSet::new());
+    let mut upcoming = fetched.aborted.clone();
+    let mut aborting = BTreeSet::new();
     let mut batches = Vec::new();
     for (header, bytes) in fetched.records.chunks().iter().flat_map(record::batches).flatten() {
         let last = header.last_offset();

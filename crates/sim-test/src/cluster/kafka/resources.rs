@@ -255,7 +255,8 @@ impl<'a> Resources<'a> {
         unconfirmed.retain(|name| !matches!(client.topic(client.any_node(), name), Ok(None)));
         self.publish();
         let mut status = lock(&self.target.status);
-        (status.waiting, status.cleanup_error) = (None, errors.pop());
+        status.waiting = None;
+        status.cleanup_error = errors.pop();
     }
 
     fn delete_group(&mut self, name: &Name) -> Result<(), KafkaError> {

@@ -58,7 +58,8 @@ impl Client {
         if !response.error.is_ok() {
             return;
         }
-        (self.id, self.generation) = (response.member.clone(), response.generation);
+        self.id = response.member.clone();
+        self.generation = response.generation;
         let count = response.members.len();
         let part = |index: usize| -> Vec<i32> {
             (0..4).filter(|at| usize::try_from(*at).is_ok_and(|at| at % count == index)).collect()
@@ -106,7 +107,8 @@ fn step(rig: &mut Rig, rng: &mut Rng, clients: &mut [Client]) {
 #[test]
 fn all_clients_eventually_join_with_a_balanced_assignment() {
     for seed in 0..60 {
-        let (mut rig, mut rng) = (Rig::new(), Rng::from_number(seed));
+        let mut rig = Rig::new();
+        let mut rng = Rng::from_number(seed);
         let mut clients = alloc::vec![Client::default(); 4];
         clients[0].instance = Some("static".into());
         for _ in 0..200 {

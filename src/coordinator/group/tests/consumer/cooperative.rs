@@ -64,7 +64,8 @@ impl Cooperative {
 
     fn join(&mut self, rig: &mut Rig) {
         if core::mem::take(&mut self.is_out) {
-            (self.generation, self.held) = (-1, BTreeSet::new());
+            self.generation = -1;
+            self.held = BTreeSet::new();
         }
         let protocols = alloc::vec![("cooperative-sticky".into(), self.subscription())];
         let request = JoinGroupRequest {
@@ -97,7 +98,8 @@ impl Cooperative {
         if !response.error.is_ok() {
             return;
         }
-        (self.id, self.generation) = (response.member.clone(), response.generation);
+        self.id = response.member.clone();
+        self.generation = response.generation;
         let parts =
             if response.skip_assignment { BTreeMap::new() } else { share(&response.members) };
         let parts: Vec<_> = parts.iter().map(|(id, part)| (id, &part[..])).collect();

@@ -1,8 +1,8 @@
 use super::*;
 
 fn wants(member: &str, pattern: &str) -> ConsumerGroupHeartbeatRequest {
-    let (subscribed_topics, subscribed_regex) = (None, Some(pattern.into()));
-    ConsumerGroupHeartbeatRequest { subscribed_topics, subscribed_regex, ..join(member) }
+    let subscribed_regex = Some(pattern.into());
+    ConsumerGroupHeartbeatRequest { subscribed_topics: None, subscribed_regex, ..join(member) }
 }
 
 /// Returns the number of partitions and the number of topics assigned to the member.

@@ -62,7 +62,8 @@ impl RandomGroup {
         if !client.missed {
             return quiet;
         }
-        let (owned, member_epoch) = (quiet.owned, client.epoch);
+        let owned = quiet.owned;
+        let member_epoch = client.epoch;
         ConsumerGroupHeartbeatRequest { owned, member_epoch, ..join(&id) }
     }
 

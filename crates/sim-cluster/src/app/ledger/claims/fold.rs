@@ -190,7 +190,8 @@ mod tests {
     #[test]
     fn old_states_are_discarded_and_not_checked() {
         let mut folded = Folded::default();
-        let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"v"));
+        let key = Bytes::from_static(b"k");
+        let value = Bytes::from_static(b"v");
         for offset in 0..=i64::try_from(MAX_DIGESTS).unwrap() {
             folded.change(Offset(offset), &key, Some(&value));
         }

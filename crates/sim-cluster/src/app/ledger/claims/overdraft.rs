@@ -59,7 +59,8 @@ impl NoOverdraft {
         self.judged += 1;
         let account = self.accounts.entry(Arc::clone(&posted.account)).or_default();
         account.balance += posted.delta;
-        let (balance, lowest) = (account.balance, -self.limit);
+        let balance = account.balance;
+        let lowest = -self.limit;
         let holds = balance >= lowest || posted.delta > 0;
         let explanation = if holds { String::new() } else { account.explain(posted) };
         if account.posted.len() >= 2 * MIN_HISTORY {

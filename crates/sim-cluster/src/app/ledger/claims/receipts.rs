@@ -128,7 +128,9 @@ impl Receipts {
         if is_payable && let Some((account, ..)) = withdrawal(&request.action) {
             self.payable.entry(account.into()).or_default().insert(Arc::clone(&id));
         }
-        let (is_done, accepted, rejected) = (false, 0, 0);
+        let is_done = false;
+        let accepted = 0;
+        let rejected = 0;
         let action = request.action;
         self.by_id.insert(id, RequestState { action, at, is_payable, is_done, accepted, rejected });
     }

@@ -141,7 +141,8 @@ fn describe(
     cycle: &Cycle,
 ) -> String {
     let Posted { account, .. } = posted;
-    let (read, left) = (posted.read().unwrap_or_default(), posted.left.unwrap_or_default());
+    let read = posted.read().unwrap_or_default();
+    let left = posted.left.unwrap_or_default();
     let of =
         seen.map_or_else(|| "the initial balance".to_owned(), |seen| format!("written by {seen}"));
     format!(
