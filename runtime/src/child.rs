@@ -220,7 +220,8 @@ async fn relay(
             }
             () = &mut unresponsive, if was_ready && !is_unresponsive => {
                 is_unresponsive = true;
-                let (name, waited) = (&program.name, HEALTH_TIMEOUT.as_secs());
+                let name = &program.name;
+                let waited = HEALTH_TIMEOUT.as_secs();
                 warn(format_args!("{name} has not responded for {waited} s; killing it"));
                 let _ = process.start_kill();
             }

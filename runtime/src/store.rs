@@ -74,7 +74,8 @@ pub async fn forward(
             request = requests.recv() => {
                 let Some((correlation, request)) = request else { return };
                 let Request::Store(request) = &*request else { break };
-                let (store, request) = (Arc::clone(&store), request.clone());
+                let store = Arc::clone(&store);
+                let request = request.clone();
                 in_flight.spawn(async move { (correlation, store.ask(request).await) });
             }
             Some(completed) = in_flight.join_next() => match completed {

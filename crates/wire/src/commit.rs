@@ -52,7 +52,8 @@ fields!(OffsetCommitResponse = wire::OffsetCommitResponse {
 } then |out, version| {
     // KIP-848: before version 9, an unknown group is reported as ILLEGAL_GENERATION.
     for partition in out.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
-        let (error, old) = (&mut partition.error_code, ErrorCode::IllegalGeneration);
+        let error = &mut partition.error_code;
+        let old = ErrorCode::IllegalGeneration;
         downgrade_error(error, version >= 9, ErrorCode::GroupIdNotFound, old);
     }
 });

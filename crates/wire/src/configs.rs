@@ -55,7 +55,8 @@ pub const DESCRIBE_CONFIGS: Shape = &[list(&[I8, TEXT, TEXTS]), I8, since(3, I8)
 fields!(DescribeConfigsRequest = wire::DescribeConfigsRequest {
     resources = resources,
 } extras |wire| {
-    let (synonyms, documentation) = (wire.include_synonyms, wire.include_documentation);
+    let synonyms = wire.include_synonyms;
+    let documentation = wire.include_documentation;
     Extras { synonyms, documentation, ..Extras::default() }
 });
 type RequestedConfigs = (ConfigResource, Option<Vec<Arc<str>>>);

@@ -147,7 +147,8 @@ macro_rules! leader {
             fn to_wire(&self, _version: i16) -> $wire {
                 let mut out = <$wire>::default();
                 if let Some((node, epoch)) = self {
-                    (out.leader_id, out.leader_epoch) = (node.0.into(), epoch.0);
+                    out.leader_id = node.0.into();
+                    out.leader_epoch = epoch.0;
                 }
                 out
             }
@@ -166,7 +167,8 @@ macro_rules! points {
         impl Wire<$wire> for LogPoint {
             fn to_wire(&self, _version: i16) -> $wire {
                 let mut out = <$wire>::default();
-                (out.epoch, out.end_offset) = (self.epoch.0, self.offset.0);
+                out.epoch = self.epoch.0;
+                out.end_offset = self.offset.0;
                 out
             }
             fn from_wire(wire: $wire, _version: i16) -> Self {
@@ -228,7 +230,8 @@ macro_rules! fields {
                     $(out.$only = $value;)*
                 )?
                 $(
-                    let ($out, $t) = (&mut out, version);
+                    let $out = &mut out;
+                    let $t = version;
                     $last
                 )?
                 out

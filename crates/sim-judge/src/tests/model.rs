@@ -202,7 +202,8 @@ proptest! {
         let baseline = crate::baseline::Baseline::new([run, run], COUNT, destinations()).unwrap();
         let mut model = Model::new(design, filtered);
         polls.into_iter().for_each(|(count, poll_fault)| model.poll(count, poll_fault));
-        let (history, judgment) = (&model.builder.history, model.builder.judge(&baseline));
+        let history = &model.builder.history;
+        let judgment = model.builder.judge(&baseline);
         let expected: Vec<Delivery> =
             (0..history.inputs.len()).map(|it| model.expected_delivery(it)).collect();
         prop_assert_eq!(&judgment.results, &expected);

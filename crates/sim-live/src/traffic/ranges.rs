@@ -54,7 +54,8 @@ mod tests {
         fn ranges_behave_like_a_set(
             steps in prop::collection::vec((any::<bool>(), 0..40_i64, 0..40_i64), 0..30)
         ) {
-            let (mut ranges, mut model) = (Ranges::default(), BTreeSet::new());
+            let mut ranges = Ranges::default();
+            let mut model = BTreeSet::new();
             for (inserts, start, end) in steps {
                 if inserts {
                     ranges.insert(start..end);

@@ -109,7 +109,9 @@ fn any_request_has_a_printable_operation_without_its_token() {
     let classifier = Classifier::new("api", Protocol::Tcp, &test, &inputs);
     let config = ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() };
     proptest!(config, |(text in "(\\*2\r\n\\$3\r\n|GET|731900001|[/?%é\x1b]|\r\n){0,12}")| {
-        let (method, target, body) = ("PUT".into(), text.clone(), text.clone().into());
+        let method = "PUT".into();
+        let target = text.clone();
+        let body = text.clone().into();
         let http = Request::Http { method, target, headers: Vec::new(), body };
         for request in [http, Request::Tcp(text.into())] {
             let origin = request::Origin { at: Instant::ZERO, by: &"app#1".into() };

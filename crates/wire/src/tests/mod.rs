@@ -348,7 +348,8 @@ proptest! {
         bytes in proptest::collection::vec(any::<u8>(), 0..200),
     ) {
         let (listener, row) = apis().nth(api).expect("the index should be in range");
-        let (key, version) = (row.key.to_be_bytes(), version.to_be_bytes());
+        let key = row.key.to_be_bytes();
+        let version = version.to_be_bytes();
         let header = [&key[..], &version, &[0, 0, 0, 1, 0xff, 0xff]].concat();
         let frame = [&header[..], &bytes].concat();
         let _ = decode_as(listener, frame.into());
