@@ -12,6 +12,7 @@ use crate::log::Log;
 use crate::setup::{Context, Response, Setup};
 use crate::text::has_word;
 
+/// Bounds the time for an application that accepts no input.
 const MAX_RUNS: usize = 16;
 /// The runs without a hint after which a topic or a route is given up.
 const MAX_FAILURES: usize = 4;

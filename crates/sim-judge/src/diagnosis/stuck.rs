@@ -16,6 +16,7 @@ use crate::pace::keeps_input_idle;
 use crate::tokens::token;
 use crate::verdict::missing;
 
+/// Fewer exits can be an ordinary reaction to the fault.
 const MIN_EXITS: usize = 3;
 /// Each entry into a group takes up to two requests.
 const MIN_JOINS: usize = 4;

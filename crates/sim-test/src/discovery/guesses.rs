@@ -10,6 +10,7 @@ use seedlog::ids::topic_name_fault;
 
 use crate::inventory::bookkeeping;
 
+/// Each guess becomes a topic, which slows the start.
 const MAX_GUESSES: usize = 32;
 const MAX_LINE: usize = 1_000;
 /// The words on a line that may name a topic.

@@ -6,6 +6,7 @@ use super::choice::{Evidence, Given, has_topic};
 use super::first_run::{FirstRun, TopicKind};
 use super::names;
 
+/// Topics that the application asks for exist only at its next start.
 pub const MAX_STARTS: usize = 3;
 
 /// The topics of one start.

@@ -13,6 +13,7 @@ use crate::history::ErrorCounts;
 use crate::obstacle::count_error;
 use crate::secrets::{Redacted, Secrets};
 
+/// A log keeps its start, which shows the configuration, and its end, which shows the failure.
 const FIRST_LINES: usize = 200;
 const LAST_LINES: usize = 2_000;
 /// Errors matter at the first inputs, so they are not counted after this many omitted lines.

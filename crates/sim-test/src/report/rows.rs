@@ -105,6 +105,7 @@ pub fn undecided_by_coverage(coverage: &Coverage) -> Option<Undecided> {
     let essential = coverage.entries.iter().filter(|it| it.case.is_essential);
     let missing: Vec<&Entry> = essential.filter(|it| !it.status.is_covered()).collect();
     let is_stalled = |entry: &&Entry| matches!(entry.status, Status::Stalled(_));
+    // With more than a quarter stalled, the covered faults are not representative.
     if let Some(example) = &coverage.stalled
         && (coverage.stalled_trials * 3 > covered || missing.iter().any(is_stalled))
     {

@@ -29,7 +29,10 @@ const MIN_SKIP: Duration = Duration::from_millis(10);
 #[derive(Clone, Copy, Debug)]
 pub enum Speed {
     Full,
+    /// The application uses or waits for a CPU. Only a third of the time counts, so that a slow
+    /// machine does not look like a loss.
     Busy,
+    /// An eighth counts, because a start can compute for long without a request.
     BusyAtStart,
     /// The cluster waits for a timeout.
     Stopped,
