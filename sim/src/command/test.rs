@@ -144,6 +144,12 @@ fn test_file(
     } else if let Some(file) = spec.postgres.as_mut().filter(|given| given.ends_with(".toml")) {
         Ok(Some(std::mem::take(file).into()))
     } else if !spec.command.is_empty() {
+        if Path::new(DEFAULT_FILE).exists() {
+            warn(&format!(
+                "warning: a command was given, so {DEFAULT_FILE} does not apply, and neither does \
+                 its isolation; to use it, run `sim test {DEFAULT_FILE} -- COMMAND`"
+            ));
+        }
         Ok(None)
     } else if Path::new(DEFAULT_FILE).exists() {
         Ok(Some(DEFAULT_FILE.into()))
