@@ -37,7 +37,7 @@ jobs:
       - if: ${{ !cancelled() }}
         run: scripts/test-examples --lint && scripts/test-examples
       - if: ${{ !cancelled() }}
-        run: scripts/test-examples --lint spring-avro && scripts/test-examples spring-avro
+        run: scripts/test-examples --lint spring-{avro,postgres} && scripts/test-examples spring-{avro,postgres}
   replays:
     runs-on: ubuntu-latest
     timeout-minutes: 150
