@@ -100,7 +100,7 @@ impl Rate {
         match self.0.back_mut().filter(|newest| now.since(newest.start) < window.sample()) {
             Some(newest) => {
                 newest.last = now;
-                newest.bytes = newest.bytes + bytes;
+                newest.bytes += bytes;
             }
             None => self.0.push_back(Sample { start: now, last: now, bytes }),
         }

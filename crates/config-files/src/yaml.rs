@@ -155,7 +155,7 @@ pub fn parse(text: &str, found: &mut Found) -> Result<Vec<Node>, Error> {
                         source.get(span.start.line() - 1).unwrap_or(&""),
                     );
                 }
-                size = size + node.size;
+                size += node.size;
                 anchor = id;
             }
             Event::Alias(id) => {

@@ -187,7 +187,6 @@ impl Check {
 
     /// Returns the user-facing name of the property that this check shares with related checks.
     #[must_use]
-    #[expect(clippy::too_many_lines, reason = "one line for each check")]
     pub const fn group(self) -> &'static str {
         match self {
             Check::LogMatching

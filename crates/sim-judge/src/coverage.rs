@@ -497,7 +497,7 @@ impl Coverage {
                 judgment.of(kind).filter(is_in_round).map(|problem| problem.input).collect();
             if let count @ 1.. = inputs.len() + judgment.keys(kind) {
                 let seen = self.occurrences.entry(kind).or_default();
-                seen.faults = seen.faults + 1;
+                seen.faults += 1;
                 seen.max = seen.max.max(count);
                 allowed.push(format!("{count} {}", kind.key()));
             }

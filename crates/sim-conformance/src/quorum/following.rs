@@ -62,7 +62,7 @@ impl Following {
     pub fn fails(&mut self, election: &mut ElectionState, at: StepView<'_>) {
         let (min, max) = links::pause(self.failures, at);
         self.pause = (at.now() + min, at.now() + max);
-        self.failures = self.failures + 1;
+        self.failures += 1;
         if !at.raft.is_voter() {
             self.fetch_next();
             if election.role == RaftRole::Follower {
@@ -213,7 +213,7 @@ fn check_log(
         if header.base_offset != end || !(epoch..=reply.epoch.0).contains(&header.leader_epoch.0) {
             break;
         }
-        count = count + 1;
+        count += 1;
         end = header.last_offset().next();
         epoch = header.leader_epoch.0;
     }

@@ -183,7 +183,7 @@ impl Leadership {
         cx: &mut CheckContext<'_>,
     ) {
         let Some((proposal, isr)) = self.proposal_for(sent) else { return };
-        proposal.sends = proposal.sends + 1;
+        proposal.sends += 1;
         proposal.sent = step.now.mono;
         proposal.lost_at = proposal.in_flight.replace(step.now.mono).or(proposal.lost_at);
         let is_named = |node: &NodeId| sent.new_isr.iter().any(|(it, _)| it == node);

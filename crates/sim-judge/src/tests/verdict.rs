@@ -147,7 +147,7 @@ fn the_order_of_outputs_without_keys_is_not_judged() {
     let claims = [Claim { kind: Kind::Reordered, max: 0 }];
     let spread = baseline_of(|it, inputs| {
         it.has_keys = false;
-        it.partition = it.partition + 1;
+        it.partition += 1;
         it.handle(inputs);
     });
     assert!(unjudged_order(&spread, &claims).is_some_and(|reason| reason.contains("have no key")));

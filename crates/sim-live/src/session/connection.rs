@@ -281,11 +281,11 @@ impl Session {
             self.traffic.on_delivery(&self.run, client, &request, floors, &response);
         if acked + fetched > 0 {
             let client = self.clients.named(client);
-            client.acked = client.acked + acked;
-            client.fetched = client.fetched + fetched;
+            client.acked += acked;
+            client.fetched += fetched;
             let totals = self.run.workload.external.entry(client.process).or_default();
-            totals.acked = totals.acked + acked;
-            totals.consumed = totals.consumed + fetched;
+            totals.acked += acked;
+            totals.consumed += fetched;
         }
         self.advertise(client, &mut response);
         if self.is_observed && !self.emulates_compaction {

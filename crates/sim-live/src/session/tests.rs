@@ -54,7 +54,7 @@ impl Client {
     }
 
     fn connect(&mut self) {
-        self.conn = self.conn + 1;
+        self.conn += 1;
         self.pending = Vec::new();
         self.session.input(self.now, Input::Open { conn: self.conn, broker: 1, client: None });
     }

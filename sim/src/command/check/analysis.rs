@@ -1,6 +1,5 @@
 //! Runs the failures on one topic, and finds a verified fix for each problem that they cause.
 
-use std::rc::Rc;
 use std::sync::Arc;
 
 use toml::{Table, Value};
@@ -25,7 +24,7 @@ const EMPTY_DISKS: &str =
 
 /// What to run.
 pub struct Plan<'a> {
-    pub deployment: &'a Rc<Deployment>,
+    pub deployment: &'a Arc<Deployment>,
     /// Topics with equivalent settings. The first one is simulated.
     pub topics: Vec<String>,
     /// `--claim`, as keys of `[claims]` with their values.
@@ -37,7 +36,7 @@ pub struct Plan<'a> {
 
 /// The results for a list of topics with equivalent settings.
 pub struct Analysis {
-    pub deployment: Rc<Deployment>,
+    pub deployment: Arc<Deployment>,
     /// The keys of the scenario that the files give.
     pub settings: Table,
     pub sources: Vec<Source>,
@@ -90,7 +89,7 @@ impl Plan<'_> {
         let guessed = kinds.filter(|kind| self.deployment.guess_decides(topic, *kind)).collect();
         self.topics[0] = shown.topic;
         Ok(Analysis {
-            deployment: Rc::clone(self.deployment),
+            deployment: Arc::clone(self.deployment),
             settings,
             sources,
             topics: self.topics,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use toml::{Table, Value};
 
@@ -124,7 +124,7 @@ impl<'a> Checker<'a> {
     fn check(&self, deployment: &'a Deployment, roles: Roles) -> Result<Summary<'a>, CheckError> {
         let Checker { args, claims, progress, cache, .. } = self;
         let mut analyses = Vec::new();
-        for part in deployment.applications().into_iter().map(Rc::new) {
+        for part in deployment.applications().into_iter().map(Arc::new) {
             for topics in chosen_topics(&part, &args.topic) {
                 let plan = Plan { deployment: &part, topics, claims, args, progress, cache };
                 analyses.push(plan.analyze()?);

@@ -106,7 +106,7 @@ impl Member {
             self.poll_by = Some(now + self.config.max_poll_interval);
         }
         self.topics = topics;
-        self.subscriptions = self.subscriptions + 1;
+        self.subscriptions += 1;
     }
 
     pub fn unsubscribes(&mut self) -> Option<LeaveRequest> {

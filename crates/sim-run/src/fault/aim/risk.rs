@@ -208,7 +208,7 @@ impl RiskMonitor {
         let History { count, last, interval } = self.history.entry(exposure).or_insert(first);
         let gap = now.since(*last);
         *interval = if *count > 1 { (*interval + gap) / 2 } else { gap };
-        *count = *count + 1;
+        *count += 1;
         *last = now;
     }
 
