@@ -65,13 +65,20 @@ class Description:
         item = self.exports.resolve(item)
         if not item.is_local:
             return external_name(item.summary["path"])
+        is_private_alias = item.kind == "type_alias" and not self.exports.paths[item]
+        if is_private_alias and not item.inner["generics"]["params"]:
+            # rustdoc expands a private alias, but not that of an unstable crate.
+            return self.printer(item, crate).type(item.inner["type"])
         self.pending.append(item)
         name = max(self.names(item), key=lambda path: path.startswith(f"{crate}::"))
         return "crate" + name.removeprefix(crate) if name.startswith(f"{crate}::") else name
 
+    def printer(self, item, crate):
+        return Printer(lambda used: self.name_of(item.at(used["id"]), crate))
+
     def facts(self, item, path):
         crate = path.split("::")[0]
-        printer = Printer(lambda used: self.name_of(item.at(used["id"]), crate))
+        printer = self.printer(item, crate)
         match item.kind:
             case "module":
                 yield from self.module_facts(item, path, crate)
@@ -91,7 +98,7 @@ class Description:
                 pass
             case _:
                 yield from declaration(item, path.split("::")[-1], printer)
-        if item.kind in ("struct", "enum", "trait"):
+        if item.kind in ("struct", "enum", "trait") and self.exports.paths[item]:
             generics = item.inner["generics"]
             parameters = printer.parameters(generics) + printer.where(generics)
             yield f"generic {parameters}" if parameters else "not generic"
