@@ -316,7 +316,8 @@ impl Simulation {
     /// event of the first seed.
     ///
     /// Faults are aimed as in `sim sweep`. A range with a single seed pins one run, so it runs as
-    /// in [`Simulation::run`]. `set("aim=true")` or `set("aim=false")` overrides both.
+    /// in [`Simulation::run`]. `set("aim=true")` or `set("aim=false")` overrides both. To pin a
+    /// failure, copy every `--set` of its command, which may include `aim-early-commits=true`.
     ///
     /// # Panics
     /// Panics if a run does not hold. The message has the timeline of the shrunk run, the paths of
