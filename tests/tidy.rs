@@ -351,6 +351,7 @@ fn may_be_exempt(name: &str) -> bool {
         "crates/recording/",
         "crates/sim-live/src/server/",
         "crates/config-files/src/spring/tests/differential.rs",
+        "crates/sim-cluster/src/scenario/deployment/scan_tests.rs",
         "crates/clock/",
         "crates/isolation/",
         "crates/sim-init/",
