@@ -59,7 +59,7 @@ def arguments():
     parser.add_argument("seedlog", nargs="?", default="target/release/seedlog", help="binary")
     parser.add_argument("--brokers", type=int, default=3, help="default 3")
     parser.add_argument("--turns", type=positive, default=3, help="runs of each system (default 3)")
-    parser.add_argument("--warm-ups", type=positive, default=1, help="per run (default 1)")
+    parser.add_argument("--warm-ups", type=positive, default=10, help="per run (default 10)")
     parser.add_argument("--rounds", type=positive, default=3, help="per run (default 3)")
     parser.add_argument(
         "--seconds", type=positive, default=5, help="for transactions and each rate (default 5)"
