@@ -265,7 +265,7 @@ fn only_own_unix_sockets_are_reachable() {
 fn udp_destinations_are_reported() {
     run("", &["udp statsd.test:8125"], |_| {
         UdpSocket::bind("0.0.0.0:0").unwrap().send_to(b"count", "statsd.test:8125").unwrap();
-        // The thread that answers these has then seen the datagram.
+        // The thread that responds to these has then seen the datagram.
         resolve("first.test:1");
         resolve("second.test:1");
     });

@@ -41,7 +41,7 @@ fn unreachable_address(packet: &[u8]) -> Option<SocketAddr> {
     let error = ipv4_payload(packet).filter(|icmp| icmp.starts_with(&UNREACHABLE_V4))?;
     let quoted = error.get(ICMP_HEADER_SIZE..)?;
     let udp_header = ipv4_payload(quoted)?;
-    // A resolver may close its socket before the last answer arrives.
+    // A resolver may close its socket before the last response arrives.
     if udp_header.starts_with(&DNS_PORT.to_be_bytes()) {
         return None;
     }
@@ -76,7 +76,7 @@ impl Datagrams {
             if query.is_for_service() {
                 context.router.service_lookup(&query.name);
             }
-            let _ = self.dns.send_to(&query.answer(&context.names), client);
+            let _ = self.dns.send_to(&query.response(&context.names), client);
         }
     }
 

@@ -69,7 +69,7 @@ impl Query<'_> {
         Some([fields.map(u16::to_be_bytes).as_flattened(), &data].concat())
     }
 
-    pub fn answer(&self, names: &Names) -> Vec<u8> {
+    pub fn response(&self, names: &Names) -> Vec<u8> {
         let record = self.record(names);
         let header = [self.id, RESPONSE_FLAGS, 1, record.is_some().into(), 0, 0];
         let header = header.map(u16::to_be_bytes);
@@ -86,9 +86,9 @@ mod tests {
     #[test]
     fn an_answer_repeats_the_question_in_its_case() {
         let names = Names::new(0);
-        let answer = Query::parse(QUERY).unwrap().answer(&names);
-        assert!(answer[HEADER_SIZE..].starts_with(&QUERY[HEADER_SIZE..]));
-        assert!(answer.ends_with(&names.resolve("db.test").unwrap().octets()));
+        let response = Query::parse(QUERY).unwrap().response(&names);
+        assert!(response[HEADER_SIZE..].starts_with(&QUERY[HEADER_SIZE..]));
+        assert!(response.ends_with(&names.resolve("db.test").unwrap().octets()));
     }
 
     #[test]

@@ -22,7 +22,7 @@ const CLOSED_PORT: u16 = 0;
 
 pub struct Gateway {
     listener: Socket,
-    /// The address that each client has asked for, by its own. Locked while one connects.
+    /// The address that each client requested, by its local address. Locked while one connects.
     peers: Mutex<BTreeMap<SocketAddr, SocketAddr>>,
 }
 
@@ -45,7 +45,7 @@ fn canonical(address: &SockAddr) -> Option<SocketAddr> {
     address.as_socket().map(|address| SocketAddr::new(address.ip().to_canonical(), address.port()))
 }
 
-/// Connects a socket to a local port, in the family of the address that it has asked for.
+/// Connects a socket to a local port, in the family of the address that it requested.
 fn redirect(socket: &Socket, original: SocketAddr, local: Ipv4Addr, port: u16) -> Response {
     let host: IpAddr = match original.ip() {
         IpAddr::V4(_) => local.into(),
@@ -93,7 +93,7 @@ impl Gateway {
         }
     }
 
-    /// Returns the address that a socket has asked for, if it is connected to the gateway.
+    /// Returns the address that a socket requested, if it is connected to the gateway.
     pub fn original_peer(&self, socket: &Socket) -> Option<SocketAddr> {
         socket.peer_addr().ok()?.as_socket().filter(|peer| peer.port() == PORT)?;
         let client = canonical(&socket.local_addr().ok()?)?;

@@ -56,7 +56,7 @@ pub struct Finished<T> {
 
 /// Runs a function in a child process that shares the memory and the descriptors of this one,
 /// because a process with threads cannot change its user namespace. The function must not allocate
-/// or lock: it would wait for ever if this process were killed.
+/// or lock: it would wait forever if this process were killed.
 pub fn in_child<T>(mut function: impl FnMut() -> io::Result<T>) -> io::Result<Finished<T>> {
     extern "C" fn start(argument: *mut c_void) -> c_int {
         // SAFETY: This is the pointer to `run`, whose thread is suspended.
