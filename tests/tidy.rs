@@ -8,7 +8,7 @@ use std::process::Command;
 
 use proc_macro2::{Span, TokenStream, TokenTree};
 
-const MAX_FILE_LINES: usize = 1_000;
+const MAX_FILE_LINES: usize = 800;
 const MAX_LINE: usize = 100;
 
 fn root() -> &'static Path {
