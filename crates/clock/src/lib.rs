@@ -15,6 +15,7 @@ mod platform;
 
 use std::fmt::{self, Debug, Formatter};
 use std::io;
+use std::path::Path;
 use std::process::Command;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
@@ -39,7 +40,21 @@ fn is_any_command_starting() -> bool {
 /// The real clock, which is the default, or a simulated one. Clones are the same clock. Dropping
 /// the last clone of a simulated clock kills its processes.
 #[derive(Clone, Default)]
-pub struct Clock(Option<Arc<Simulation>>);
+pub struct Clock {
+    simulation: Option<Arc<Simulation>>,
+    /// The same, or one that only observes processes in real time.
+    tracer: Option<Arc<Simulation>>,
+}
+
+/// Is told what the processes of a command are about to do. All traced processes wait meanwhile.
+pub trait Observer: Send + Sync {
+    /// Decides on a connection to a TCP or Unix socket that no traced process and no added server
+    /// listens on. If it returns false, `connect` fails with `ECONNREFUSED`.
+    fn allows_connection(&self, peer: &Peer) -> bool;
+
+    /// A process opens a file for writing, or renames one to this path.
+    fn writes_file(&self, path: &Path);
+}
 
 /// Every process and every tracked thread waits.
 #[derive(Clone, Copy, Debug)]
@@ -69,12 +84,29 @@ pub struct ServerWait {
 enum Role {
     Application,
     Server,
+    /// An application that keeps the real time.
+    RealTime,
 }
 
 impl Clock {
     #[must_use]
     pub const fn real() -> Clock {
-        Clock(None)
+        Clock { simulation: None, tracer: None }
+    }
+
+    /// Creates a real clock on which [`Clock::spawn_observed`] works.
+    ///
+    /// # Errors
+    /// Fails as [`Clock::simulated`] does.
+    pub fn traced() -> Result<Clock, Unavailable> {
+        let tracer = Simulation::start()?;
+        tracer.keep_real_time();
+        Ok(Clock { simulation: None, tracer: Some(Arc::new(tracer)) })
+    }
+
+    #[must_use]
+    pub const fn is_traced(&self) -> bool {
+        self.tracer.is_some()
     }
 
     /// Creates a simulated clock that starts at the real time.
@@ -82,18 +114,19 @@ impl Clock {
     /// # Errors
     /// Fails if this system does not let a process trace its children.
     pub fn simulated() -> Result<Clock, Unavailable> {
-        Ok(Clock(Some(Arc::new(Simulation::start()?))))
+        let simulation = Some(Arc::new(Simulation::start()?));
+        Ok(Clock { tracer: simulation.clone(), simulation })
     }
 
     #[must_use]
     pub const fn is_simulated(&self) -> bool {
-        self.0.is_some()
+        self.simulation.is_some()
     }
 
     /// Returns how far the clock is ahead of the real one.
     #[must_use]
     pub fn skipped(&self) -> Duration {
-        self.0.as_ref().map_or(Duration::ZERO, |simulation| simulation.skipped())
+        self.simulation.as_ref().map_or(Duration::ZERO, |simulation| simulation.skipped())
     }
 
     /// Returns the monotonic time. [`Instant::elapsed`] does not apply to it.
@@ -125,10 +158,25 @@ impl Clock {
         self.spawn_as(command, Role::Server)
     }
 
+    /// Is like [`Clock::spawn`]. The observer is used only if the clock is traced.
+    ///
+    /// # Errors
+    /// Fails as [`Clock::spawn`] does.
+    pub fn spawn_observed(
+        &self,
+        command: &mut Command,
+        observer: Arc<dyn Observer>,
+    ) -> io::Result<Child> {
+        let Some(tracer) = &self.tracer else { return self.spawn(command) };
+        let _starting = STARTING.clone();
+        let role = if self.is_simulated() { Role::Application } else { Role::RealTime };
+        tracer.spawn(command, role, Some(observer))
+    }
+
     fn spawn_as(&self, command: &mut Command, role: Role) -> io::Result<Child> {
         let _starting = STARTING.clone();
-        match &self.0 {
-            Some(simulation) => simulation.spawn(command, role),
+        match &self.simulation {
+            Some(simulation) => simulation.spawn(command, role, None),
             None => command.spawn().map(Child::from),
         }
     }
@@ -136,14 +184,14 @@ impl Clock {
     /// Declares that a client waits for a server of [`Clock::spawn_server`]. A timeout is then late
     /// by at most the time that the client has waited, within the limits of 10 ms and 1 s.
     pub fn await_server(&self) -> ServerWait {
-        ServerWait { _guard: self.0.as_ref().map(|simulation| simulation.await_server()) }
+        ServerWait { _guard: self.simulation.as_ref().map(|simulation| simulation.await_server()) }
     }
 
     /// Wraps the function of a new thread, so that the clock is idle only while that thread is
     /// blocked. The timeouts of the thread stay in real time.
     pub fn track<T, F: FnOnce() -> T>(&self, function: F) -> impl FnOnce() -> T + use<T, F> {
         let starting = self.hold();
-        let simulation = self.0.clone();
+        let simulation = self.simulation.clone();
         move || {
             let _tracked = simulation.map(|simulation| simulation.track_current_thread());
             drop(starting);
@@ -153,13 +201,13 @@ impl Clock {
 
     /// Stops skipping for work that the clock cannot see, such as a request to another server.
     pub fn hold(&self) -> Hold {
-        Hold { _count: self.0.as_ref().map(|simulation| simulation.hold()) }
+        Hold { _count: self.simulation.as_ref().map(|simulation| simulation.hold()) }
     }
 
     /// Declares that tracked threads serve a TCP port on this host.
     pub fn add_server(&self, port: u16) {
-        if let Some(simulation) = &self.0 {
-            simulation.add_server(port);
+        if let Some(tracer) = &self.tracer {
+            tracer.add_server(port);
         }
     }
 
@@ -167,26 +215,26 @@ impl Clock {
     /// each with the real time for which they did.
     #[must_use]
     pub fn outside_servers(&self) -> Vec<(Peer, Duration)> {
-        self.0.as_ref().map(|simulation| simulation.outside_servers()).unwrap_or_default()
+        self.simulation.as_ref().map(|simulation| simulation.outside_servers()).unwrap_or_default()
     }
 
     /// Returns `false` if it is certain that the processes have connected only to added servers.
     #[must_use]
     pub fn may_have_other_peers(&self) -> bool {
-        self.0.as_ref().is_none_or(|simulation| simulation.has_other_peers())
+        self.simulation.as_ref().is_none_or(|simulation| simulation.has_other_peers())
     }
 
     /// Returns the first use of time that is not simulated. The clock is never idle after it, but
     /// the process may have seen a wrong time if any was skipped before.
     #[must_use]
     pub fn unsupported(&self) -> Option<Unsupported> {
-        self.0.as_ref()?.unsupported()
+        self.simulation.as_ref()?.unsupported()
     }
 
     /// Returns the CPU time of the live processes, the tracked threads and the calling thread.
     #[must_use]
     pub fn cpu_time(&self) -> Duration {
-        self.0.as_ref().map_or(Duration::ZERO, |simulation| simulation.cpu_time())
+        self.simulation.as_ref().map_or(Duration::ZERO, |simulation| simulation.cpu_time())
     }
 
     /// Returns `None` while anything but the calling thread can run, and always for the real clock.
@@ -195,12 +243,12 @@ impl Clock {
         if is_any_command_starting() {
             return None;
         }
-        self.0.as_ref()?.idle().filter(|_| !is_any_command_starting())
+        self.simulation.as_ref()?.idle().filter(|_| !is_any_command_starting())
     }
 
     /// Advances an idle clock, and ends the waits that expire until then.
     pub fn skip_to(&self, time: Instant) {
-        if let Some(simulation) = &self.0 {
+        if let Some(simulation) = &self.simulation {
             simulation.skip(time.saturating_duration_since(self.now()));
         }
     }

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{Child, Idle, Peer, Role, Unavailable, Unsupported};
+use crate::{Child, Idle, Observer, Peer, Role, Unavailable, Unsupported};
 
 pub enum Simulation {}
 
@@ -18,7 +18,11 @@ impl Simulation {
         match *self {}
     }
 
-    pub const fn spawn(&self, _: &Command, _: Role) -> io::Result<Child> {
+    pub const fn keep_real_time(&self) {
+        match *self {}
+    }
+
+    pub fn spawn(&self, _: &Command, _: Role, _: Option<Arc<dyn Observer>>) -> io::Result<Child> {
         match *self {}
     }
 

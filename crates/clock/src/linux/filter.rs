@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use libc::{BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JGT, BPF_JMP, BPF_JSET, BPF_LD, BPF_RET, sock_filter};
 
-use self::Condition::{AllClear, Always, Equals, Futex, NonNull, NotStub, Positive};
+use self::Condition::{AllClear, Always, AnySet, Equals, Futex, NonNull, NotStub, Positive};
 use super::sys::STUB_MARK;
 use crate::Role;
 
@@ -20,7 +20,8 @@ const TIMED_FUTEX_OPERATIONS: [i32; 5] = [
     libc::FUTEX_LOCK_PI,
     libc::FUTEX_LOCK_PI2,
 ];
-const NOT_READING: i32 = libc::O_WRONLY | libc::O_CREAT | libc::O_DIRECTORY | libc::O_PATH;
+const NOT_A_FILE: i32 = libc::O_DIRECTORY | libc::O_PATH;
+pub const WRITING: i32 = libc::O_WRONLY | libc::O_RDWR;
 
 /// The module that handles a call.
 #[derive(Clone, Copy, Debug)]
@@ -28,6 +29,7 @@ pub enum Kind {
     Wait,
     Read,
     File,
+    Rename,
     Timer,
     Timerfd,
     Socket,
@@ -46,6 +48,7 @@ enum Condition {
     Positive(u32),
     Equals(u32, i32),
     AllClear(u32, i32),
+    AnySet(u32, i32),
     Futex,
     NotStub,
 }
@@ -73,8 +76,8 @@ const CALLS: &[(i64, Condition, Kind)] = &[
     (libc::SYS_time, Always, Kind::Read),
     (libc::SYS_times, Always, Kind::Read),
     (libc::SYS_sysinfo, Always, Kind::Read),
-    (libc::SYS_open, AllClear(1, NOT_READING), Kind::File),
-    (libc::SYS_openat, AllClear(2, NOT_READING), Kind::File),
+    (libc::SYS_open, AllClear(1, NOT_A_FILE), Kind::File),
+    (libc::SYS_openat, AllClear(2, NOT_A_FILE), Kind::File),
     (libc::SYS_openat2, Always, Kind::File),
     (libc::SYS_stat, Always, Kind::File),
     (libc::SYS_lstat, Always, Kind::File),
@@ -85,6 +88,9 @@ const CALLS: &[(i64, Condition, Kind)] = &[
     (libc::SYS_utimes, NonNull(1), Kind::File),
     (libc::SYS_futimesat, NonNull(2), Kind::File),
     (libc::SYS_utimensat, NonNull(2), Kind::File),
+    (libc::SYS_rename, Always, Kind::Rename),
+    (libc::SYS_renameat, Always, Kind::Rename),
+    (libc::SYS_renameat2, Always, Kind::Rename),
     (libc::SYS_alarm, Always, Kind::Timer),
     (libc::SYS_setitimer, Always, Kind::Timer),
     (libc::SYS_getitimer, Always, Kind::Timer),
@@ -110,11 +116,24 @@ const CALLS: &[(i64, Condition, Kind)] = &[
     (libc::SYS_unshare, Always, Kind::Unsupported("namespaces")),
 ];
 
+/// The calls that an observer needs. They are the only ones that stop in real time.
+const OBSERVED_CALLS: &[(i64, Condition)] = &[
+    (libc::SYS_open, AnySet(1, WRITING)),
+    (libc::SYS_openat, AnySet(2, WRITING)),
+    (libc::SYS_rename, Always),
+    (libc::SYS_renameat, Always),
+    (libc::SYS_renameat2, Always),
+    (libc::SYS_connect, Always),
+    (libc::SYS_listen, Always),
+];
+
 /// Returns the filter for a kind of process.
 pub fn of(role: Role) -> &'static [sock_filter] {
     static APPLICATION: LazyLock<Vec<sock_filter>> = LazyLock::new(|| build(Role::Application));
     static SERVER: LazyLock<Vec<sock_filter>> = LazyLock::new(|| build(Role::Server));
+    static REAL_TIME: LazyLock<Vec<sock_filter>> = LazyLock::new(|| build(Role::RealTime));
     match role {
+        Role::RealTime => &REAL_TIME,
         Role::Application => &APPLICATION,
         Role::Server => &SERVER,
     }
@@ -183,6 +202,10 @@ fn compile(condition: Condition) -> Vec<sock_filter> {
             .then(load_low(argument))
             .when(BPF_JSET, flags.cast_unsigned(), &[allow()])
             .then(stop()),
+        AnySet(argument, flags) => program
+            .then(load_low(argument))
+            .when(BPF_JSET, flags.cast_unsigned(), &[stop()])
+            .then(allow()),
         Equals(argument, value) => program
             .then(load_low(argument))
             .when(BPF_JEQ, value.cast_unsigned(), &[stop()])
@@ -209,8 +232,14 @@ fn build(role: Role) -> Vec<sock_filter> {
         .then(stop())
         .then(load(0))
         .when(BPF_JGE, X32_SYSCALL_BIT, &[stop()]);
+    if role == Role::RealTime {
+        for (number, condition) in OBSERVED_CALLS {
+            program = program.when(BPF_JEQ, call_number(*number), &compile(*condition));
+        }
+        return program.then(allow()).0;
+    }
     for (number, condition, kind) in CALLS {
-        if role == Role::Server && matches!(kind, Kind::File | Kind::FaultHandler) {
+        if role == Role::Server && matches!(kind, Kind::File | Kind::Rename | Kind::FaultHandler) {
             continue;
         }
         program = program.when(BPF_JEQ, call_number(*number), &compile(*condition));

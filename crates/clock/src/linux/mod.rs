@@ -23,6 +23,7 @@ mod timers;
 mod tracer;
 mod vdso;
 mod wait;
+mod writes;
 
 use std::io;
 use std::process::{Command, ExitStatus, Stdio};
@@ -34,7 +35,7 @@ use std::time::Duration;
 use self::procfs::StatFile;
 use self::sys::Request;
 use self::tracer::{Order, Shared};
-use crate::{Child, Idle, Peer, Role, Unavailable, Unsupported};
+use crate::{Child, Idle, Observer, Peer, Role, Unavailable, Unsupported};
 
 /// Whether a process was traced successfully.
 static IS_VERIFIED: AtomicBool = AtomicBool::new(false);
@@ -110,7 +111,7 @@ impl Simulation {
     fn verify(&self) -> io::Result<()> {
         let mut command = Command::new("/bin/sh");
         command.args(["-c", ":"]).env_clear().stderr(Stdio::null());
-        let status = self.spawn(&mut command, Role::Application)?.wait()?;
+        let status = self.spawn(&mut command, Role::Application, None)?.wait()?;
         if self.unsupported().is_some() {
             return Err(io::Error::other("its memory or its state cannot be accessed in /proc"));
         } else if !status.success() {
@@ -127,29 +128,44 @@ impl Simulation {
         }
     }
 
-    pub fn spawn(&self, command: &mut Command, role: Role) -> io::Result<Child> {
+    pub fn keep_real_time(&self) {
+        self.shared.lock().keeps_real_time = true;
+    }
+
+    pub fn spawn(
+        &self,
+        command: &mut Command,
+        role: Role,
+        observer: Option<Arc<dyn Observer>>,
+    ) -> io::Result<Child> {
         if role == Role::Server {
             // The kernel's absolute timeouts are late by the time that was skipped.
             self.skip(time::to_duration(servers::MIN_IDLE_WAIT).saturating_sub(self.skipped()));
         }
         sys::trace_from_start(command, filter::of(role), role == Role::Application);
         let mut inner = command.spawn()?;
-        let status = self.pass_to_tracer(inner.id().cast_signed(), role).inspect_err(|error| {
-            if error.raw_os_error() != Some(libc::ECHILD) {
-                let _ = inner.kill().and_then(|()| inner.wait());
-            }
-        })?;
+        let status =
+            self.pass_to_tracer(inner.id().cast_signed(), role, observer).inspect_err(|error| {
+                if error.raw_os_error() != Some(libc::ECHILD) {
+                    let _ = inner.kill().and_then(|()| inner.wait());
+                }
+            })?;
         Ok(Child { inner, status: Some(status) })
     }
 
     /// The calling thread traces a new process at first, and leaves it stopped before its first
     /// instruction.
-    fn pass_to_tracer(&self, process: i32, role: Role) -> io::Result<Arc<OnceLock<ExitStatus>>> {
+    fn pass_to_tracer(
+        &self,
+        process: i32,
+        role: Role,
+        observer: Option<Arc<dyn Observer>>,
+    ) -> io::Result<Arc<OnceLock<ExitStatus>>> {
         wait_for_stop(process)?;
         sys::ptrace(Request::Detach, process, libc::SIGSTOP)?;
         wait_for_stop(process)?;
         let (response, attached) = mpsc::channel();
-        self.send(Order::Attach { process, role, response });
+        self.send(Order::Attach { process, role, observer, response });
         attached.recv().map_err(io::Error::other)?
     }
 

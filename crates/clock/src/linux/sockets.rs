@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use super::call::{Call, Treatment, failure, is_interruption};
 use super::procfs::{Descriptor, Memory};
 use super::sys;
-use crate::Peer;
+use crate::{Observer, Peer};
 
 const DNS_PORT: u16 = 53;
 /// The C library keeps connections to these sockets open, for logs and the names of users.
@@ -54,6 +54,7 @@ pub struct SocketCall<'a> {
     pub nonzero: u64,
     /// The result of setting `TCP_NODELAY`, once that is done.
     pub no_delay: Option<i64>,
+    pub observer: Option<&'a dyn Observer>,
 }
 
 impl SocketCall<'_> {
@@ -111,7 +112,7 @@ impl Sockets {
             libc::SYS_setsockopt => self.set_option(call),
             _ if call.no_delay.is_none() => call.set_no_delay(),
             libc::SYS_listen => Treatment::RunAndStop,
-            _ => self.connect(call).map_or(Treatment::Run, |()| Treatment::RunAndStop),
+            _ => self.connect(call).unwrap_or(Treatment::Run),
         }
     }
 
@@ -137,7 +138,7 @@ impl Sockets {
     }
 
     /// Returns `None` unless the connection leads outside the clock.
-    fn connect(&mut self, call: &SocketCall<'_>) -> Option<()> {
+    fn connect(&mut self, call: &SocketCall<'_>) -> Option<Treatment> {
         let peer = call.peer()?;
         let may_respond = match &peer {
             Peer::Internet(address) => call.no_delay == Some(0) || address.port() == DNS_PORT,
@@ -150,10 +151,20 @@ impl Sockets {
         if !may_respond || self.is_inside(&peer) {
             return None;
         }
+        if self.is_refused(call, &peer) {
+            return Some(Treatment::Return(failure(libc::ECONNREFUSED)));
+        }
         let descriptor = call.descriptor();
         let connection = Connection { peer, descriptor, seen_open: Instant::now() };
         self.connections.insert(descriptor.target()?, connection);
-        Some(())
+        Some(Treatment::RunAndStop)
+    }
+
+    fn is_refused(&mut self, call: &SocketCall<'_>, peer: &Peer) -> bool {
+        let Some(observer) = call.observer else { return false };
+        self.find_listeners();
+        let is_lookup = matches!(peer, Peer::Internet(address) if address.port() == DNS_PORT);
+        !is_lookup && !self.is_inside(peer) && !observer.allows_connection(peer)
     }
 
     pub fn exit(&mut self, process: i32, call: &Call, result: i64) {

@@ -16,7 +16,7 @@ use super::timerfd::Timerfds;
 use super::timers::Timers;
 use super::vdso::{self, Patched};
 use super::wait::Wait;
-use crate::Unsupported;
+use crate::{Observer, Unsupported};
 
 /// The tracer misses a signal that comes just before it waits, so its alarm repeats.
 const ALARM_INTERVAL: Nanos = MILLISECOND;
@@ -95,6 +95,9 @@ pub struct State {
     pub timerfds: Timerfds,
     pub servers: Servers,
     pub sockets: Sockets,
+    /// A process inherits the observer of its parent.
+    pub observers: BTreeMap<i32, Arc<dyn Observer>>,
+    pub keeps_real_time: bool,
     pub unsupported: Option<Unsupported>,
     /// The thread that was last found busy.
     pub last_busy: i32,
@@ -136,8 +139,15 @@ impl State {
         };
         if process == id {
             let memory = Memory::open(id)?;
-            let vdso = vdso::apply(id, &memory)?;
-            memory.write(vdso.offset, &self.offset.to_ne_bytes())?;
+            let vdso = vdso::locate(id)?;
+            if !self.keeps_real_time {
+                vdso::apply(&vdso, &memory)?;
+                memory.write(vdso.offset, &self.offset.to_ne_bytes())?;
+            }
+            let parent = procfs::field(&format!("/proc/{id}/status"), "PPid")?;
+            if let Some(observer) = self.observers.get(&parent).cloned() {
+                self.observers.insert(id, observer);
+            }
             let handles_faults = procfs::handles(id, libc::SIGSEGV)?;
             let timers = Timers::default();
             self.processes.insert(id, Process { memory, vdso, timers, handles_faults });

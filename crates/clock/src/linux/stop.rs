@@ -3,6 +3,7 @@
 use std::io;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
+use std::sync::Arc;
 
 use super::call::{Call, ERESTARTNOHAND, Treatment, failure, is_interruption};
 use super::filter::{Kind, kind_of};
@@ -10,7 +11,7 @@ use super::sockets::SocketCall;
 use super::state::{INACCESSIBLE, Insertion, Process, State};
 use super::sys::{self, Registers, Request, Waited};
 use super::wait::Wait;
-use super::{procfs, read};
+use super::{procfs, read, writes};
 
 /// The signal of a stop at the end of a system call.
 const SYSCALL_STOP: i32 = libc::SIGTRAP | 0x80;
@@ -35,6 +36,7 @@ impl State {
             self.threads.remove(&id);
             self.processes.remove(&id);
             self.servers.processes.remove(&id);
+            self.observers.remove(&id);
             if let Some(slot) = self.statuses.remove(&id) {
                 let _ = slot.set(ExitStatus::from_raw(status));
             }
@@ -170,7 +172,14 @@ impl State {
         let restarted = thread.restarted.take().filter(|wait| wait.call == call);
         thread.wait = None;
         thread.check_at = None;
+        let observer = self.observers.get(&process).map(Arc::as_ref);
+        if let Some(observer) = observer
+            && let Some(path) = writes::written_path(process, &call, memory)
+        {
+            observer.writes_file(&path);
+        }
         let treatment = match kind_of(call.number) {
+            Kind::Rename => Treatment::Run,
             Kind::Wait => {
                 thread.wait = restarted.or_else(|| Wait::begin(call, memory, now));
                 let late = thread.wait.filter(|wait| wait.is_absolute && self.offset > 0);
@@ -193,7 +202,14 @@ impl State {
                     _ => None,
                 };
                 let nonzero = vdso.base;
-                self.sockets.enter(&SocketCall { process, call, memory, nonzero, no_delay })
+                self.sockets.enter(&SocketCall {
+                    process,
+                    call,
+                    memory,
+                    nonzero,
+                    no_delay,
+                    observer,
+                })
             }
             Kind::FaultHandler => Treatment::RunAndStop,
             Kind::Absent => Treatment::Return(failure(libc::ENOSYS)),
@@ -228,7 +244,7 @@ impl State {
             Kind::File => self.files.exit(&call, &process.memory),
             Kind::Timer => process.timers.add(&call, &process.memory),
             Kind::FaultHandler => process.handles_faults = procfs::handles(id, libc::SIGSEGV)?,
-            Kind::Timerfd | Kind::Absent | Kind::Unsupported(_) => {}
+            Kind::Rename | Kind::Timerfd | Kind::Absent | Kind::Unsupported(_) => {}
         }
         self.end_wait(id, registers, None)
     }

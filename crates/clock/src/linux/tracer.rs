@@ -10,8 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use super::procfs::StatFile;
 use super::state::{INACCESSIBLE, State};
 use super::sys::{self, Alarm, Request};
-use crate::Role;
-use crate::lock;
+use crate::{Observer, Role, lock};
 
 const OPTIONS: i32 = libc::PTRACE_O_TRACECLONE
     | libc::PTRACE_O_TRACEFORK
@@ -39,6 +38,7 @@ pub enum Order {
     Attach {
         process: i32,
         role: Role,
+        observer: Option<Arc<dyn Observer>>,
         response: Sender<io::Result<Arc<OnceLock<ExitStatus>>>>,
     },
     Finish,
@@ -70,7 +70,8 @@ pub fn run(shared: &Shared, orders: &Receiver<Order>) {
         }
         loop {
             match orders.try_recv() {
-                Ok(Order::Attach { process, role, response }) => {
+                Ok(Order::Attach { process, role, observer, response }) => {
+                    state.observers.extend(observer.map(|observer| (process, observer)));
                     let _ = response.send(attach(&mut state, process, role));
                 }
                 Ok(Order::Finish) | Err(TryRecvError::Disconnected) => return,

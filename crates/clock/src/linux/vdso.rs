@@ -119,11 +119,16 @@ pub struct Patched {
     pub offset: u64,
 }
 
-pub fn apply(process: i32, memory: &Memory) -> io::Result<Patched> {
+pub fn locate(process: i32) -> io::Result<Patched> {
     let patch = PATCH.as_ref().ok_or(io::ErrorKind::Unsupported)?;
     let base = base_of(process)?;
-    for Change { position, bytes } in &patch.changes {
-        memory.write(base + position, bytes)?;
-    }
     Ok(Patched { base, offset: base + patch.offset_position })
+}
+
+pub fn apply(vdso: &Patched, memory: &Memory) -> io::Result<()> {
+    let patch = PATCH.as_ref().ok_or(io::ErrorKind::Unsupported)?;
+    for Change { position, bytes } in &patch.changes {
+        memory.write(vdso.base + position, bytes)?;
+    }
+    Ok(())
 }
