@@ -14,6 +14,7 @@ macro_rules! codes {
             Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr,
         )]
         #[strum(serialize_all = "SCREAMING_SNAKE_CASE", const_into_str)]
+        #[derive(serde::Deserialize, serde::Serialize)]
         pub enum ErrorCode {
             /// An error that has no code of its own (-1).
             UnknownServerError,

@@ -9,7 +9,20 @@ use core::ops::{Add, AddAssign, Sub};
 pub use core::time::Duration;
 
 /// A point on a process's monotonic clock, in nanoseconds since an arbitrary origin.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    serde::Deserialize,
+    serde::Serialize,
+)]
+#[serde(transparent)]
 pub struct Instant(u64);
 
 impl Instant {

@@ -72,6 +72,7 @@ macro_rules! apis {
 
         /// The APIs that seedlog supports.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(serde::Deserialize, serde::Serialize)]
         pub enum Api {
             $($(#[$doc])* $api,)*
         }

@@ -10,7 +10,9 @@ use crate::message::transaction::TransactionVersion;
 use crate::time::{Duration, Timestamp};
 
 /// How many replicas must have a record before the broker responds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Deserialize, serde::Serialize,
+)]
 pub enum Acks {
     /// 0: the broker sends no response.
     None,

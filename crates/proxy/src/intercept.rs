@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use seedlog_catalog::stores::{ErrorKind, Replication};
 use seedlog_postgres::{Refusal, Scope};
 
 pub trait Interceptor: Send + Sync {
@@ -107,25 +108,6 @@ pub trait Session: Send {
     fn refused_remote(&mut self, reason: &str) {
         self.problem(reason);
     }
-}
-
-/// The meaning of an error of a store. Each product has its own codes for these.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum ErrorKind {
-    /// A deadlock, a serialization failure or a write conflict. The transaction is aborted.
-    Conflict,
-    /// A wait for a lock has timed out. In some products, the transaction remains open.
-    LockTimeout,
-    /// The server refuses writes, and serves reads.
-    ReadOnly,
-    /// The server is no longer the primary, or the new one is not ready.
-    PrimaryReplaced,
-    /// The client cannot tell whether its write was committed.
-    UnknownCommit,
-    /// One item of a bulk write fails, and others take effect.
-    PartialBulk,
-    DuplicateKey,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -267,19 +249,4 @@ pub struct StatementDetails {
     /// Whether it waits until there is data, as BLPOP does.
     pub is_blocking: bool,
     pub replication: Option<Replication>,
-}
-
-/// A message of a replication stream. It is reported as a [`Verb::Select`] that commits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum Replication {
-    /// The server sends a changed row, whose values are in the result.
-    Change,
-    /// The client confirms a position. The result has the newly confirmed rows, or no number of
-    /// rows if they are not known.
-    Confirmation,
-    /// The server has begun to send changes.
-    Start,
-    /// The server has refused to start, because another connection reads those changes.
-    InUse,
 }

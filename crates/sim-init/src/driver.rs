@@ -13,10 +13,9 @@ use crate::error::Error;
 use crate::hints::spring::Spring;
 use crate::options::Options;
 use crate::planner::Planner;
-use crate::scan;
-use crate::secrets::Secrets;
 use crate::setup::Context;
 use crate::text::inert;
+use crate::{scan, secrets};
 
 #[derive(Debug)]
 #[non_exhaustive]
@@ -151,7 +150,7 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
         &Spring::read(repository, &[&options.command[..], &options.env].concat().join(" "));
     let inherited =
         &std::env::vars_os().filter_map(|variable| variable.0.into_string().ok()).collect();
-    let secrets = Secrets::of(repository);
+    let secrets = secrets::in_repository(repository);
     let hide = |text: &str| inert(&secrets.hide(&given.redact(text)));
     let console = Console {
         progress: &|text| (console.progress)(&hide(text)),

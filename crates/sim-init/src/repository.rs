@@ -59,6 +59,8 @@ impl File {
 pub struct Repository {
     /// The nearest file is first.
     pub files: Vec<File>,
+    /// The `.env` files that Git ignores. In `files`, they have references instead of values.
+    pub ignored: Vec<File>,
     /// The absolute path of the current directory.
     pub current: PathBuf,
     /// The directory of the application's sources, from the current one.

@@ -1,10 +1,12 @@
 //! Reads the repository of an application from the disk.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use ignore::WalkBuilder;
 
 use crate::repository::{BUILD_FILES, CODE, File, Repository, distance, normalize, relative};
+use crate::secrets::with_references;
 use crate::text::{distinct, is_listed, letters, regex, shared_words};
 
 const MAX_ENTRIES: usize = 30_000;
@@ -31,11 +33,20 @@ fn is_useful(path: &Path) -> bool {
 /// Lists the files in a directory. It does not follow links, which may lead out of it.
 fn list(directory: &Path) -> Vec<PathBuf> {
     let mut walk = WalkBuilder::new(directory);
-    walk.hidden(false).git_global(false).sort_by_file_name(Ord::cmp);
+    walk.hidden(false).git_global(false).require_git(false).sort_by_file_name(Ord::cmp);
     walk.filter_entry(|entry| !is_listed(name_of(entry.path()), SKIPPED));
     let entries = walk.build().take(MAX_ENTRIES).flatten();
     let files = entries.filter(|entry| entry.file_type().is_some_and(|kind| kind.is_file()));
     files.map(ignore::DirEntry::into_path).filter(|path| is_useful(path)).collect()
+}
+
+/// Git also knows the user's global patterns, which [`list`] does not apply.
+fn is_ignored_by_git(path: &Path) -> bool {
+    let mut git = Command::new("git");
+    git.current_dir(path.parent().unwrap_or(path))
+        .args(["-c", "core.fsmonitor=", "check-ignore", "--quiet"])
+        .arg(path);
+    git.output().is_ok_and(|output| output.status.success())
 }
 
 /// Returns the name of a program without its version and extension.
@@ -64,8 +75,10 @@ pub fn read(current: &Path, command: &[String]) -> Repository {
     let programs = words.map(|word| normalize(&current.join(word))).filter(|path| path.exists());
     let programs: Vec<PathBuf> = programs.collect();
     let home = home(current, &programs, &paths).to_owned();
-    // These are usually ignored by Git.
-    paths.extend([home.join(".env"), root.join(".env")].into_iter().filter(|path| path.is_file()));
+    let mut private = distinct([root, current, &home].map(|directory| directory.join(".env")));
+    private.retain(|path| path.is_file() && (!paths.contains(path) || is_ignored_by_git(path)));
+    paths.retain(|path| !private.contains(path));
+    paths.extend_from_slice(&private);
     let mut names: Vec<String> = programs.iter().map(|path| program_name(path)).collect();
     let program_names = names.join(" ");
     names.push(name_of(&home).into());
@@ -75,6 +88,7 @@ pub fn read(current: &Path, command: &[String]) -> Repository {
         [distance(path, &home), (!programs.contains(path)).into(), is_unrelated.into()]
     });
     let mut files = Vec::new();
+    let mut ignored = Vec::new();
     let mut total_bytes = 0;
     for path in paths {
         let distance = distance(&path, &home);
@@ -86,11 +100,17 @@ pub fn read(current: &Path, command: &[String]) -> Repository {
             && let Ok(text) = std::fs::read_to_string(&path)
         {
             total_bytes += text.len();
-            files.push(File::new(relative(&path, current), &text, distance));
+            let mut file = File::new(relative(&path, current), &text, distance);
+            if private.contains(&path) {
+                let public = File::new(file.path.clone(), &with_references(&file.text), distance);
+                ignored.push(std::mem::replace(&mut file, public));
+            }
+            files.push(file);
         }
     }
     Repository {
         files,
+        ignored,
         current: current.into(),
         home: relative(&home, current),
         names: distinct(names),

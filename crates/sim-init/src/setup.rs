@@ -331,6 +331,13 @@ impl<'a> Setup<'a> {
             "Stubs, which respond with 200 and {} unless a [[test.route]] says otherwise.",
         );
         draft.test.set_list("ignore-call", &self.ignored_stubs).comment("These get no outputs.");
+        if self.variables.values().any(|value| value.contains("{env:")) {
+            let files = self.context.repository.ignored.iter().rev().map(|file| file.location());
+            draft
+                .test
+                .set_list("env-file", &Vec::from_iter(files))
+                .comment("Git ignores this file, so its values are not copied.");
+        }
         for (name, value) in &self.variables {
             draft.table(ENV).set(name, value.as_str());
         }

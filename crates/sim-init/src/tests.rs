@@ -14,7 +14,7 @@ use crate::log::Log;
 use crate::options::Options;
 use crate::planner::Planner;
 use crate::repository::{File, Repository};
-use crate::secrets::Secrets;
+use crate::secrets;
 use crate::setup::Context;
 
 /// Each file starts with a line such as `== main.go`.
@@ -218,7 +218,7 @@ fn variables_come_without_their_secrets() {
 
 #[test]
 fn a_quoted_error_is_inert_and_has_no_secret() {
-    let secrets = Secrets::of(&repository(COMPOSE));
+    let secrets = secrets::in_repository(&repository(COMPOSE));
     let mut draft = Draft::default();
     draft.test.set("value", "1").mark(["\x1b[31mhunter22\r\nreset = 'x'\0\u{202e} s3cret".into()]);
     let text = draft.text(&|comment| secrets.hide(comment));

@@ -11,9 +11,9 @@ use seedlog::time::Instant;
 
 use crate::content::Content;
 use crate::history::{CommitIndex, Destination, History, Name, Trace};
-use crate::inventory::{self, Inventory, Scope};
-use crate::lineage;
-use crate::roles::{self, Role, Roles};
+use crate::inventory::Inventory;
+use crate::model::{Model, Role, TopicRole};
+use crate::scope::Scope;
 
 /// A commit that comes later than this after its fetch may come from a timer.
 const TIMER_DELAY: Duration = Duration::from_millis(500);
@@ -159,7 +159,7 @@ pub struct Baseline {
     pub stable_groups: BTreeSet<Name>,
     pub timing: Timing,
     pub content: Content,
-    pub roles: Roles,
+    pub model: Model,
 }
 
 /// Why two runs without faults do not show what is normal.
@@ -238,33 +238,14 @@ impl<'a> NormalRuns<'a> {
 }
 
 impl Baseline {
-    /// Compares two runs of a test without further options.
-    #[cfg(any(test, feature = "fixtures"))]
-    pub fn new(
-        runs: [&History; 2],
-        count: usize,
-        named: BTreeSet<Destination>,
-    ) -> Result<Baseline, Unrepeatable> {
-        Baseline::with_scope(runs, count, Scope { named, ..Scope::default() })
-    }
-
-    /// Compares two runs without faults, whose first pass has `count` inputs.
-    pub fn with_scope(
+    pub(crate) fn compare(
         runs: [&History; 2],
         count: usize,
         scope: Scope,
     ) -> Result<Baseline, Unrepeatable> {
-        let mut runs = runs.map(History::clone);
-        lineage::learn(&mut runs, count);
-        let mut baseline = Baseline::compare(runs.each_ref(), count, scope)?;
-        baseline.content.ignored.clone_from(&baseline.scope.ignored.fields);
-        baseline.inventory = Inventory::of_baseline(&baseline);
-        Ok(baseline)
-    }
-
-    fn compare(runs: [&History; 2], count: usize, scope: Scope) -> Result<Baseline, Unrepeatable> {
-        let inventory::CountedDestinations { judged, steps } =
-            inventory::find_outputs(runs, count, &scope);
+        let model = Model::new(runs, count, &scope);
+        let judged = model.outputs(runs, &scope);
+        let steps = model.topics_with(TopicRole::Step).collect();
         let normal = NormalRuns { runs, count, judged: &judged };
         let [one, other] = runs.map(|run| normal.first_pass(run));
         let differing = one
@@ -282,15 +263,16 @@ impl Baseline {
         if buffers && !can_repeat && !is_fixed {
             return Err(Unrepeatable::CannotFlush);
         }
-        let roles = roles::of(runs[1]);
-        let expected = expected_outputs(&other, runs, &roles);
+
+        let expected = expected_outputs(&other, runs, &model);
         let groups: [BTreeSet<Name>; 2] =
             runs.map(|run| run.offsets.keys().map(|reader| reader.group.clone()).collect());
-        let registry_requests = runs[0].registry_requests.min(runs[1].registry_requests);
+        let mut history = runs[1].clone();
+        history.registry_requests = runs[0].registry_requests.min(runs[1].registry_requests);
         Ok(Baseline {
-            content: Content::new(runs, count, &judged),
-            roles,
-            history: History { registry_requests, ..runs[1].clone() },
+            content: Content::new(runs, count, &judged, &model),
+            model,
+            history,
             judged,
             steps,
             scope,
@@ -316,11 +298,8 @@ impl Baseline {
         &self.expected[input % self.count()]
     }
 
-    /// Returns the role of a table. One that was always empty is known only without its schema.
     pub fn role(&self, table: &str) -> Option<Role> {
-        let emptied =
-            || self.roles.get(table.rsplit('.').next()?).filter(|role| **role == Role::Emptied);
-        self.roles.get(table).or_else(emptied).copied()
+        self.model.table(table)
     }
 
     /// Returns the number of outputs of one pass in a destination.
@@ -362,7 +341,7 @@ impl Baseline {
 
     /// Returns whether outputs wait for later event times.
     pub const fn has_windows(&self) -> bool {
-        self.buffers && self.history.is_fixed
+        self.buffers && self.history.observed.is_fixed
     }
 
     /// Returns whether a process commits offsets.
@@ -375,10 +354,10 @@ impl Baseline {
 fn expected_outputs(
     first_pass: &[&Trace],
     runs: [&History; 2],
-    roles: &Roles,
+    model: &Model,
 ) -> Vec<BTreeMap<Destination, Outputs>> {
     let mut expected: Vec<_> = first_pass.iter().copied().map(outputs_of).collect();
-    for (name, _) in roles.iter().filter(|(_, role)| **role == Role::Transient) {
+    for name in model.tables_with(Role::Transient) {
         let table = Destination::Table(name.clone());
         expected.iter_mut().for_each(|outputs| _ = outputs.remove(&table));
     }

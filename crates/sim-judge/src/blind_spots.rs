@@ -1,15 +1,19 @@
 //! Finds what a verdict cannot see of an application. Any such thing keeps a test from holding.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog_catalog::text::shell_word;
 
 use crate::baseline::Baseline;
 use crate::claim::{Claim, Kind, highest_bound};
-use crate::history::Destination;
+use crate::history::{Destination, DirectServer};
 use crate::verdict::is_unordered;
 
 /// Returns why the claims cannot be judged in full for this application.
 pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<String> {
-    let mut all = Vec::from_iter(unjudged_order(baseline, claims));
+    let mut all = Vec::from_iter(container(baseline));
+    all.extend(logged_errors(baseline));
+    all.extend(unjudged_order(baseline, claims));
     if Kind::Changed.bound(claims).is_some() {
         let reasons = baseline.content.blind_spots().into_iter();
         all.extend(reasons.map(|reason| format!("the claim changed cannot be judged: {reason}")));
@@ -48,4 +52,52 @@ pub fn unjudged_order(baseline: &Baseline, claims: &[Claim]) -> Option<String> {
         )
     };
     Some(format!("the claim reordered cannot be judged: {reason}"))
+}
+
+/// Says why a test cannot hold if a command or a server starts containers for the application.
+pub fn describe_container(starter: &str) -> String {
+    format!(
+        "the application uses {starter}, so kills and pauses may not reach it, and the test cannot \
+         hold; start the program itself, without a container"
+    )
+}
+
+fn container(baseline: &Baseline) -> Option<String> {
+    let mut servers = baseline.history.direct_servers.iter();
+    let engine = servers.find(|(_, reason)| **reason == DirectServer::Containers);
+    let starter = baseline.scope.container_command.as_ref().or(engine.map(|(socket, _)| socket))?;
+    Some(describe_container(starter))
+}
+
+/// Returns a reason if most inputs of a topic or a route log an error. The code after that error
+/// is never tested.
+fn logged_errors(baseline: &Baseline) -> Option<String> {
+    let history = &baseline.history;
+    let waived = &baseline.scope.ignored.errors;
+    let mut by_origin: BTreeMap<&str, Vec<Option<&String>>> = BTreeMap::new();
+    for (input, trace) in history.inputs.iter().enumerate().take(baseline.count()) {
+        let mut lines = history.input_errors.get(&input).into_iter().flatten();
+        let error = lines.find(|line| !waived.iter().any(|text| line.contains(text)));
+        by_origin.entry(&trace.partition.topic).or_default().push(error);
+    }
+    by_origin.into_iter().find_map(|(origin, inputs)| {
+        let errors = Vec::from_iter(inputs.iter().flatten());
+        let first = errors.first().filter(|_| 2 * errors.len() > inputs.len())?;
+        Some(format!(
+            "without faults, {} of {} inputs of {origin} log an error, such as `{first}`; pass \
+             valid inputs with --value, or accept that error with --ignore-error {}",
+            errors.len(),
+            inputs.len(),
+            shell_word(constant_part(first))
+        ))
+    })
+}
+
+/// Returns the longest part of a line without a digit, which the lines of all inputs may share.
+fn constant_part(line: &str) -> &str {
+    let parts = line.split(|character: char| character.is_ascii_digit());
+    parts
+        .map(|part| part.trim_matches(|character: char| !character.is_alphabetic()))
+        .max_by_key(|part| part.len())
+        .unwrap_or(line)
 }

@@ -6,18 +6,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use seedlog::time::Instant;
-pub use seedlog_proxy::{ErrorKind, Replication};
-use seedlog_stores::{PRODUCTS, Product, Site, product_named};
+pub use seedlog_catalog::stores::{ErrorKind, Replication};
+use seedlog_catalog::stores::{STORES, Site, StoreKind, store_named};
+use serde::{Deserialize, Serialize};
 
-use crate::event::Instance;
-use crate::history::Fields;
+use crate::fields::Fields;
+use crate::instance::Instance;
+use crate::rules::frameworks;
 
 /// The verb of a request in an unknown protocol that follows one with a token, as a commit does.
 pub const WITHOUT_TOKEN: &str = "request without a token";
 /// Precedes the name of a table if several schemas have one, and the search path is not known.
 pub const ANY_SCHEMA: &str = "*.";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub enum Protocol {
     /// A database whose statements and tables the test can see.
     Store,
@@ -29,17 +31,17 @@ pub enum Protocol {
 /// unique among all stores. The first product needs no prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TableName<'a> {
-    pub product: &'static Product,
+    pub product: &'static StoreKind,
     pub local: &'a str,
 }
 
 impl<'a> TableName<'a> {
     pub fn parse(qualified: &'a str) -> TableName<'a> {
-        let prefixed = PRODUCTS.iter().find_map(|product| {
+        let prefixed = STORES.iter().find_map(|product| {
             let local = qualified.strip_prefix(product.option)?.strip_prefix(':')?;
             Some(TableName { product, local })
         });
-        prefixed.unwrap_or(TableName { product: PRODUCTS[0], local: qualified })
+        prefixed.unwrap_or(TableName { product: STORES[0], local: qualified })
     }
 
     pub fn qualified(self) -> String {
@@ -66,14 +68,14 @@ impl<'a> TableName<'a> {
 /// Writes `table orders` or `MongoDB collection orders`.
 impl Display for TableName<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        if self.product != PRODUCTS[0] {
+        if self.product != STORES[0] {
             write!(f, "{} ", self.product.name)?;
         }
         write!(f, "{} {}", self.product.words.table, self.local)
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub enum Access {
     Read,
     Insert,
@@ -84,7 +86,7 @@ pub enum Access {
 }
 
 /// A kind of call, such as `INSERT payments`, `POST /charges` or `SET`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub struct Operation {
     pub protocol: Protocol,
     pub dependency: Arc<str>,
@@ -95,8 +97,8 @@ pub struct Operation {
 }
 
 impl Operation {
-    pub fn product(&self) -> Option<&'static Product> {
-        product_named(&self.dependency).filter(|_| self.protocol == Protocol::Store)
+    pub fn product(&self) -> Option<&'static StoreKind> {
+        store_named(&self.dependency).filter(|_| self.protocol == Protocol::Store)
     }
 
     /// Returns the object as the application names it.
@@ -130,7 +132,7 @@ impl Display for Operation {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub enum CallError {
     Status(u16),
     /// The failure response of a route, whose status says that the request has succeeded.
@@ -144,7 +146,7 @@ pub enum CallError {
 }
 
 impl CallError {
-    pub fn of_store(product: &Product, code: &str) -> CallError {
+    pub fn of_store(product: &StoreKind, code: &str) -> CallError {
         let kind = product.error_with_code(code).map(|error| error.kind);
         CallError::Store { code: code.into(), kind }
     }
@@ -159,69 +161,99 @@ impl CallError {
 }
 
 /// A failure of a call or of its transaction that reached the application.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Failure {
     pub at: Instant,
     pub error: CallError,
 }
 
 /// One statement, item of a bulk write, HTTP request, or TCP request.
-#[derive(Clone)]
+#[derive(Clone, Deserialize, Serialize)]
 pub struct Call {
     pub at: Instant,
     pub by: Instance,
     pub operation: Operation,
     /// Another name of the operation that a replay file may have, such as one without the schema.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub alias: Option<Arc<str>>,
     /// How often its instance has sent this operation for the same input, from 1.
     pub occurrence: usize,
     /// The statements of one transaction have the same number.
     pub transaction: u64,
     /// The inputs whose tokens are in the request, and those in the rows that it returned.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub inputs: Vec<usize>,
+    #[serde(default, skip_serializing_if = "is_default")]
     pub returned: Vec<usize>,
     /// The input of each occurrence of a token in the body of an HTTP request.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub tokens: Vec<usize>,
     /// The first values of the request and of the response. They may be secret: never print them.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub sent: Arc<Fields>,
+    #[serde(default, skip_serializing_if = "is_default")]
     pub received: Arc<Fields>,
     /// The number of affected rows, if known. A repeated idempotency key gives 0.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub rows: Option<u64>,
     /// The hashes of the values that choose its rows, or of all values of an INSERT.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub keys: Vec<u64>,
     /// Whether it replaces columns without regard to their old values.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub overwrites: bool,
     /// The hash of its idempotency key.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub idempotency_key: Option<u64>,
     /// Whether the stub rejected it because a different request has had its idempotency key.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub has_key_conflict: bool,
     /// Whether it has a clause such as FOR UPDATE.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub locks_rows: bool,
     /// Whether it reaches outside its database, as a foreign table or dblink does.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub is_foreign: bool,
     /// Whether it was committed with `synchronous_commit` off.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub has_asynchronous_commit: bool,
     /// Whether its own request does not commit it.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub is_in_transaction: bool,
     /// The time to live that it gives to what it writes.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub expiry: Option<Duration>,
     /// Whether the client has asked for no response, and so cannot see an error.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub is_unacknowledged: bool,
     /// Whether it can fail while other items of its request take effect.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub is_bulk_item: bool,
     /// Whether its commit fails if what the client has read has changed.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub is_guarded: bool,
     /// Whether it writes only what does not exist yet.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub is_conditional: bool,
     /// Whether a script has run it in the server, where no fault can reach it.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub is_nested: bool,
     /// Whether its route has a failure response with status 200.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub has_failure_response: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
     pub replication: Option<Replication>,
     /// When the server responded to it, and when its transaction was committed.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub executed: Option<Instant>,
+    #[serde(default, skip_serializing_if = "is_default")]
     pub committed: Option<Instant>,
+    #[serde(default, skip_serializing_if = "is_default")]
     pub failure: Option<Failure>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl fmt::Debug for Call {
@@ -307,6 +339,10 @@ impl Call {
         product.and_then(|product| product.error_of_kind(kind)).map_or(&[], |error| error.sites)
     }
 
+    pub fn is_bookkeeping(&self) -> bool {
+        frameworks::is_call(&self.operation.object, self.sent.keys())
+    }
+
     pub fn is_read(&self) -> bool {
         self.operation.access == Access::Read
     }
@@ -340,7 +376,7 @@ impl Call {
 }
 
 /// What the connections of the instances to one dependency have shown.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Usage {
     pub uses_tls: bool,
     pub has_tokens_in_responses: bool,

@@ -2,8 +2,12 @@
 
 use std::fmt::{self, Display, Formatter};
 
+use serde::{Deserialize, Serialize};
+
 /// What can go wrong with an input. A claim limits each kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr, Deserialize, Serialize,
+)]
 #[strum(serialize_all = "kebab-case")]
 pub enum Kind {
     Lost,
@@ -27,7 +31,7 @@ impl Kind {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Claim {
     pub kind: Kind,
     pub max: u64,

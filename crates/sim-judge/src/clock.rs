@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use seedlog_clock::{Peer, Unsupported};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, clap::ValueEnum)]
@@ -23,7 +22,7 @@ impl ClockKind {
 }
 
 /// When a trial delivers inputs, responses and faults.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub enum Schedule {
     /// At once, also while the application is working.
     #[default]
@@ -34,14 +33,17 @@ pub enum Schedule {
 }
 
 /// How the clock of a trial has worked.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct ClockUsage {
     /// The duration of the trial in real time. On its own clock, it took `real + skipped`.
     pub real: Duration,
     pub skipped: Duration,
+    /// Whether every connection and every written file was seen, and not only a sample.
+    pub is_traced: bool,
     /// The time skipped per unit of CPU time, at the end of a complete run without faults.
     pub idle_speed: Option<u32>,
-    pub unsupported: Option<Unsupported>,
+    /// A use of time that is not simulated.
+    pub unsupported: Option<String>,
     /// For how long a direct connection to each server has prevented skipping.
-    pub outside_servers: BTreeMap<Peer, Duration>,
+    pub outside_servers: BTreeMap<String, Duration>,
 }

@@ -4,17 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use seedlog::ids::TopicName;
 use seedlog::message::Api;
 use seedlog::time::Instant;
+use serde::{Deserialize, Serialize};
 
 use crate::baseline::Baseline;
 use crate::call::TableName;
 use crate::claim::{Claim, Kind};
 use crate::diagnosis::Cause;
 use crate::fault::{Action, Class, Fault, Target};
-use crate::history::{EventKind, RequestKind};
+use crate::history::{Destination, EventKind, History, RequestKind};
 use crate::inventory::Inventory;
+use crate::model::is_for_dead_letters;
 use crate::plan::{Case, Plan, Position, Recovery};
 use crate::trial::{End, Finished, Job, Miss, Round, State};
 use crate::verdict::{Delivery, Judgment, Problem, Reason, Violation, diversions, extra_tables};
@@ -25,7 +26,7 @@ const OTHER_ATTEMPTS: u32 = 2;
 /// The most rounds in one trial, which keeps its history and its log short.
 const MAX_ROUNDS: usize = 30;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub enum Status {
     Waiting,
     Running,
@@ -69,12 +70,14 @@ impl Status {
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Entry {
     pub case: Case,
     /// Whether it is a random pair, which is not part of the plan.
     pub is_random: bool,
     pub status: Status,
+    /// Whether its kill has waited for an early commit in vain.
+    pub lacks_kill: bool,
     attempts: u32,
     /// Whether its last fault is at a request that an earlier recovery has sent.
     is_at_recovery: bool,
@@ -82,7 +85,14 @@ pub struct Entry {
 
 impl Entry {
     fn new(case: Case, is_random: bool) -> Entry {
-        Entry { case, is_random, status: Status::Waiting, attempts: 0, is_at_recovery: false }
+        Entry {
+            case,
+            is_random,
+            status: Status::Waiting,
+            lacks_kill: false,
+            attempts: 0,
+            is_at_recovery: false,
+        }
     }
 
     const fn has_passed(&self) -> bool {
@@ -98,6 +108,7 @@ impl Entry {
         };
         match self.status {
             Status::Waiting => !self.is_random,
+            Status::Missed(Miss::NoEarlyCommit) => false,
             Status::Missed(_) => self.attempts < max_attempts,
             // A stall costs much time.
             Status::Stalled(_) => self.attempts < max_attempts - 1,
@@ -117,6 +128,7 @@ impl Entry {
         let awaits_bulk_write = self.case.faults[0].action == Action::Backlog
             && self.case.main_fault().action == Action::PartialFailure;
         (is_absent && (awaits_bulk_write || self.case.faults.iter().any(Fault::awaits_lookup)))
+            || *miss == Miss::NoEarlyCommit
             || (self.is_at_recovery && (is_absent || *miss == Miss::ErrorNotReceived))
     }
 
@@ -157,9 +169,9 @@ impl Example {
     }
 }
 
-/// A topic that the application reads, and in which an input ended without an output.
+/// Where an input ended without an output, if that is not known to be for dead letters.
 pub struct DeadEnd {
-    pub topic: TopicName,
+    pub destination: Destination,
     pub example: Example,
 }
 
@@ -209,6 +221,8 @@ pub struct Coverage {
     pub inventory: Inventory,
     pub unknown_write: Option<UnknownWrite>,
     pub dead_end: Option<DeadEnd>,
+    /// The first trial whose check failed at rest without proving a violation.
+    pub failed_check: Option<Example>,
     pub inputs: u64,
     pub not_judged: BTreeMap<Reason, u64>,
     /// The processes that have resumed at an offset that they did not look up.
@@ -245,6 +259,22 @@ pub fn round_of(trial: &Finished, judgment: &Judgment, violation: Violation) -> 
 fn is_undecided(delivery: &Delivery) -> bool {
     let Delivery::NotJudged(reason) = *delivery else { return false };
     reason.is_open() || reason == Reason::Buffered
+}
+
+fn last_place(baseline: &Baseline, history: &History, input: usize) -> Option<Destination> {
+    if let Some(record) = diversions(baseline, history, input).last() {
+        return Some(Destination::Topic(record.partition.topic.clone()));
+    }
+    extra_tables(baseline, history, input)
+        .find(|table| is_for_dead_letters(table))
+        .cloned()
+        .map(Destination::Table)
+}
+
+/// Returns whether a round has waited for an early commit in vain, and had no other fault.
+fn has_no_fault(round: &Round) -> bool {
+    round.job.case.faults.iter().any(Fault::is_optional)
+        && round.fired.iter().all(|fault| fault.action.class() == Class::Load)
 }
 
 /// Returns the recovery in a round, if that had one fault that is quick to repeat.
@@ -302,7 +332,8 @@ impl Coverage {
 
     pub fn has_passed(&self, faults: &[Fault]) -> bool {
         let mut entries = self.entries.iter().filter(|entry| entry.case.faults == faults);
-        entries.any(Entry::has_passed)
+        entries
+            .any(|entry| entry.has_passed() || entry.status == Status::Missed(Miss::NoEarlyCommit))
     }
 
     /// Returns the next case for a trial in this state, or for a new trial.
@@ -347,6 +378,10 @@ impl Coverage {
         judgment: &Judgment,
     ) {
         self.count(trial, judgment);
+        if judgment.is_check_unknown && self.failed_check.is_none() {
+            let round = trial.rounds.len().saturating_sub(1);
+            self.failed_check = Some(Example { trial: trial.clone(), round });
+        }
         self.inventory.merge(Inventory::of_trial(baseline, &trial.history, trial.settled));
         if self.unknown_write.is_none() && self.inventory.unknown().next().is_some() {
             self.unknown_write = UnknownWrite::find(baseline, trial);
@@ -379,7 +414,9 @@ impl Coverage {
                 if round.job.case.is_essential || self.stalled.is_none() {
                     self.stalled = Some(example());
                 }
-            } else if matches!(status, Status::Missed(_)) && round.job.case.is_essential {
+            } else if matches!(status, Status::Missed(miss) if miss != Miss::NoEarlyCommit)
+                && round.job.case.is_essential
+            {
                 self.missed = Some(example());
             } else if round.was_restarted
                 && status.is_covered()
@@ -396,6 +433,7 @@ impl Coverage {
                 if entry.is_unreliable(&status) {
                     entry.case.is_essential = false;
                 }
+                entry.lacks_kill = round.lacks_kill();
                 entry.status = status;
             }
         }
@@ -404,11 +442,11 @@ impl Coverage {
             .iter()
             .position(|delivery| *delivery == Delivery::NotJudged(Reason::Consumed));
         if let (Some(input), None) = (consumed, &self.dead_end)
-            && let Some(record) = diversions(baseline, &trial.history, input).last()
+            && let Some(destination) = last_place(baseline, &trial.history, input)
         {
             let round = round_at(&trial.rounds, trial.history.inputs[input].written);
             let example = Example { trial: trial.clone(), round };
-            self.dead_end = Some(DeadEnd { topic: record.partition.topic.clone(), example });
+            self.dead_end = Some(DeadEnd { destination, example });
         }
         self.adapt_plan(baseline, trial);
         self.add_recoveries(baseline, trial);
@@ -478,6 +516,7 @@ impl Coverage {
         }
         match round.miss {
             Some(miss) => Status::Missed(miss),
+            None if has_no_fault(round) => Status::Missed(Miss::NoEarlyCommit),
             None if allowed.is_empty() => Status::Passed,
             None => Status::Allowed(allowed.join(", ")),
         }

@@ -1,81 +1,24 @@
-//! The instances of a trial, and what happens to them.
+//! What happens to the instances of a trial.
 
-use std::borrow::Borrow;
-use std::fmt::{self, Display, Formatter};
-use std::ops::Deref;
 use std::time::Duration;
 
 use seedlog::error::ErrorCode;
 use seedlog::message::Api;
 use seedlog::time::Instant;
+use serde::{Deserialize, Serialize};
 
 use crate::fault::{Class, Fault};
-use crate::history::Name;
-
-/// One start of a process, such as `billing#2`. Instances are ordered by their names.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Instance {
-    name: Name,
-    process_length: usize,
-}
-
-impl Instance {
-    /// `start` counts the instances of the process from 1.
-    pub fn new(process: &str, start: usize) -> Instance {
-        Instance { name: format!("{process}#{start}").into(), process_length: process.len() }
-    }
-
-    /// Returns the instance for the label of a listener, which the cluster has only as text.
-    pub fn from_label(name: &Name) -> Instance {
-        Instance { name: name.clone(), process_length: name.find('#').unwrap_or(name.len()) }
-    }
-
-    pub fn process(&self) -> &str {
-        &self.name[..self.process_length]
-    }
-
-    /// Returns the name under which the cluster knows it.
-    pub const fn name(&self) -> &Name {
-        &self.name
-    }
-}
-
-#[cfg(any(test, feature = "fixtures"))]
-impl From<&str> for Instance {
-    fn from(name: &str) -> Instance {
-        Instance::from_label(&name.into())
-    }
-}
-
-impl Deref for Instance {
-    type Target = str;
-
-    fn deref(&self) -> &str {
-        &self.name
-    }
-}
-
-impl Borrow<str> for Instance {
-    fn borrow(&self) -> &str {
-        &self.name
-    }
-}
-
-impl Display for Instance {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.name)
-    }
-}
+use crate::instance::{Instance, Name};
 
 /// Something that happened to an instance.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Event {
     pub at: Instant,
     pub instance: Instance,
     pub kind: EventKind,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[expect(clippy::large_enum_variant, reason = "events are few compared with inputs")]
 pub enum EventKind {
     Started,

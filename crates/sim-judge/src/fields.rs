@@ -1,14 +1,16 @@
 //! Splits the values of records, rows and requests into fields that can be compared.
 
+use std::collections::BTreeMap;
 use std::hash::BuildHasher as _;
 use std::time::UNIX_EPOCH;
 
 use rustc_hash::FxBuildHasher;
 use seedlog::time::{Timestamp, millis};
 use seedlog_schemas::decode_protobuf;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::history::{Field, Fields};
+use crate::rules::Rule;
 use crate::tokens::is_text_field;
 
 /// A longer value is stored as its start and its hash.
@@ -16,6 +18,47 @@ const MAX_VALUE: usize = 200;
 /// A time this close to the present comes from a clock, in some time zone. The present is the real
 /// one, so that a constant is classified in the same way however far a trial's clock is ahead.
 const CLOCK_RANGE: u64 = 15 * 3_600_000;
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+pub enum Field {
+    /// The time at which its record was written.
+    Clock,
+    Value {
+        text: String,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_round_time: bool,
+    },
+}
+
+impl Field {
+    pub fn text(&self) -> Option<&str> {
+        if let Field::Value { text, .. } = self { Some(text) } else { None }
+    }
+
+    pub fn is_null(&self) -> bool {
+        self.text() == Some("null")
+    }
+}
+
+/// The fields of an output by their paths, such as `key`, `value.items[0].price` or `headers.id`.
+pub type Fields = BTreeMap<String, Field>;
+
+pub fn without_indexes(path: &str) -> String {
+    if !path.contains('[') && !path.starts_with(|first: char| first.is_ascii_digit()) {
+        return path.into();
+    }
+    let rest = |part| str::trim_start_matches(part, |character: char| character.is_ascii_digit());
+    path.split('[').map(rest).collect::<Vec<&str>>().join("[")
+}
+
+/// Returns a path as the user writes it.
+pub fn field_name(path: &str) -> &str {
+    path.strip_prefix("value.").unwrap_or(path)
+}
+
+pub fn is_status(path: &str, field: &Field) -> bool {
+    *field != Field::Clock && Rule::StatusField.matches(path)
+}
 
 /// Returns the path of the field for a column of a table.
 pub fn column_path(column: &str) -> String {

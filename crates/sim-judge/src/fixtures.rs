@@ -13,10 +13,10 @@ use seedlog::time::{Instant, Timestamp};
 
 use crate::baseline::Baseline;
 use crate::call::{Access, Call, Operation, Protocol, TableName};
-use crate::event::Instance;
 use crate::fault::{Action, Class, Fault, When};
 use crate::fields::add_column_at;
-use crate::history::*;
+use crate::history::{Observed, *};
+use crate::instance::Instance;
 use crate::plan::{Scope, Shard};
 use crate::trial::{End, Finished, Job, Observations, Round};
 use crate::verdict::{Judgment, judge};
@@ -97,6 +97,7 @@ impl Builder {
             recovery: None,
         };
         Finished {
+            id: 0,
             history: self.history.clone(),
             rounds: vec![round],
             settled,
@@ -104,7 +105,7 @@ impl Builder {
             log: Vec::new(),
             observations: Observations::default(),
             idle: Duration::ZERO,
-            ended: self.history.active,
+            ended: self.history.observed.active,
             recording: None,
         }
     }
@@ -158,7 +159,7 @@ impl Builder {
 
     /// Lets some time pass.
     pub fn wait(&mut self, millis: u64) -> &mut Builder {
-        self.history.active += Duration::from_millis(millis);
+        self.history.observed.active += Duration::from_millis(millis);
         self
     }
 
@@ -166,7 +167,10 @@ impl Builder {
         let process = self.by.process().into();
         let topic = topic.map(Into::into);
         self.wait(1);
-        self.history.requests.insert(RequestKind { process, api, topic }, self.history.active);
+        self.history
+            .observed
+            .requests
+            .insert(RequestKind { process, api, topic }, self.history.observed.active);
         self
     }
 
@@ -177,7 +181,7 @@ impl Builder {
 
     pub fn event(&mut self, kind: EventKind) -> &mut Builder {
         self.wait(1);
-        self.history.add_event(self.history.active, &self.by, kind);
+        self.history.add_event(self.history.observed.active, &self.by, kind);
         self
     }
 
@@ -199,9 +203,9 @@ impl Builder {
     }
 
     fn append(&mut self, input: usize, to: Partition, content: u64) {
-        let log = self.history.logs.entry(to.clone()).or_default();
+        let log = self.history.observed.logs.entry(to.clone()).or_default();
         let offset = log.end;
-        let at = self.history.active;
+        let at = self.history.observed.active;
         *log = Log { end: offset + 1, has_tokens: true, leader: to.index };
         self.history.inputs[input].records.push(Record {
             at,
@@ -217,7 +221,7 @@ impl Builder {
         self.wait(1);
         for _ in 0..count {
             self.history.inputs.push(Trace::new(
-                self.history.active,
+                self.history.observed.active,
                 Some("key".into()),
                 partition(ORDERS, 0),
             ));
@@ -228,7 +232,8 @@ impl Builder {
 
     pub fn fetch_from(&mut self, topic: &str, inputs: Range<usize>) -> &mut Builder {
         self.request(Api::Fetch, Some(topic));
-        let fetch = Fetch { at: self.history.active, by: self.by.clone(), topic: topic.into() };
+        let fetch =
+            Fetch { at: self.history.observed.active, by: self.by.clone(), topic: topic.into() };
         self.history.inputs[inputs].iter_mut().for_each(|trace| trace.fetches.push(fetch.clone()));
         self
     }
@@ -240,7 +245,7 @@ impl Builder {
     /// Sends one batch with an output for each input.
     pub fn send_to(&mut self, topic: &str, inputs: Range<usize>, sent: Sent) -> &mut Builder {
         self.request(Api::Produce, Some(topic));
-        let at = self.history.active;
+        let at = self.history.observed.active;
         let index = self.history.batches.len();
         let (result, error) = match sent {
             Sent::Written | Sent::Discarded => (Some(ErrorCode::None), Some(ErrorCode::None)),
@@ -249,7 +254,7 @@ impl Builder {
             Sent::Dropped => (None, None),
         };
         self.wait(1);
-        self.history.batches.push(Batch {
+        self.history.observed.batches.push(Batch {
             at,
             by: self.by.clone(),
             to: partition(topic, self.partition),
@@ -261,7 +266,7 @@ impl Builder {
             has_tokens: true,
             result,
             offset: None,
-            response: error.map(|error| Reply { at: self.history.active, error }),
+            response: error.map(|error| Reply { at: self.history.observed.active, error }),
         });
         self.sequence = self.sequence.map(|first| first + i32::try_from(inputs.len()).unwrap());
         self.history.inputs[inputs].iter_mut().for_each(|trace| trace.batches.push(index));
@@ -305,12 +310,12 @@ impl Builder {
         let ended = self.wait(1).history.active;
         let inputs = self.history.inputs.len();
         let failure = (!passes).then(|| "failed".into());
-        self.history.checks.push(Check { started, ended, inputs, failure });
+        self.history.checks.push(Check { started, ended, inputs, failure, ..Check::default() });
         self
     }
 
     fn new_commit(&self, topic: &str, offset: usize, transactional_id: Option<Name>) -> Commit {
-        let at = self.history.active;
+        let at = self.history.observed.active;
         let by = self.by.clone();
         let of = partition(topic, 0);
         let offset = offset.try_into().unwrap();
@@ -344,7 +349,7 @@ impl Builder {
 
     pub fn end(&mut self, is_commit: bool) -> &mut Builder {
         self.request(Api::EndTxn, None);
-        let at = self.history.active;
+        let at = self.history.observed.active;
         let by = self.by.clone();
         let transactional_id = by.name().clone();
         let end = TransactionEnd { at, by, transactional_id, is_commit, is_acknowledged: true };
@@ -358,7 +363,8 @@ impl Builder {
 
     /// Turns the inputs into accepted ones from outside Kafka, before any of them has an output.
     pub fn accept(&mut self, by: Option<&str>) -> &mut Builder {
-        let accepted = Submission::Accepted { at: self.history.active, by: by.map(Into::into) };
+        let accepted =
+            Submission::Accepted { at: self.history.observed.active, by: by.map(Into::into) };
         for trace in &mut self.history.inputs {
             trace.submission = Some(accepted.clone());
             trace.records = Vec::new();
@@ -406,7 +412,10 @@ pub fn normal_run(pass: impl Fn(&mut Builder, Range<usize>)) -> History {
     for first in [0, COUNT] {
         pass(builder.inputs(COUNT), first..first + COUNT);
     }
-    History { passes: vec![COUNT], ..builder.history }
+    History {
+        observed: Observed { passes: vec![COUNT], ..builder.history.observed },
+        ..builder.history
+    }
 }
 
 pub fn destinations() -> BTreeSet<Destination> {

@@ -5,8 +5,9 @@
 //!
 //! - **The record.** A [`history`] has each [`event`] and each [`call`] of a trial. [`tokens`]
 //!   identify the inputs in any output, and [`fields`] splits an output into comparable values.
-//! - **The expectation.** Two runs without faults give the [`baseline`], which has the [`roles`] of
-//!   tables. [`lineage`] follows an input through generated IDs.
+//! - **The expectation.** Two runs without faults give the [`baseline`], whose [`model`] gives
+//!   each topic, table and field a role by one of the [`rules`]. [`fault_free`] finds the
+//!   violations in those runs themselves.
 //! - **The search.** The baseline determines each [`fault`] of the [`plan`], and the [`pace`] of
 //!   the inputs. [`coverage`] keeps the result of each fault.
 //! - **The result.** [`verdict`] classifies each input, [`content`] compares the fields of outputs,
@@ -27,15 +28,19 @@ pub mod diagnosis;
 pub mod event;
 pub mod expiry;
 pub mod fault;
+pub mod fault_free;
 pub mod fields;
 #[cfg(any(test, feature = "fixtures"))]
 pub mod fixtures;
 pub mod history;
+pub mod instance;
 pub mod inventory;
-pub mod lineage;
+pub mod model;
 pub mod pace;
 pub mod plan;
-pub mod roles;
+pub mod rules;
+pub mod scope;
+mod survey;
 #[cfg(test)]
 mod tests;
 pub mod tokens;

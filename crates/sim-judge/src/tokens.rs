@@ -77,6 +77,10 @@ fn find_matches(bytes: &[u8], limit: usize) -> impl Iterator<Item = Match> {
     })
 }
 
+pub fn may_have_token(text: &str) -> bool {
+    find_matches(text.as_bytes(), MAX_TOKENS).next().is_some()
+}
+
 /// Returns whether bytes are UTF-8 without control characters other than the allowed ones.
 fn is_text(bytes: &[u8], allowed: &[u8]) -> bool {
     bytes.iter().all(|byte| !byte.is_ascii_control() || allowed.contains(byte))

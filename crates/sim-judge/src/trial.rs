@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use seedlog::time::Instant;
+use serde::{Deserialize, Serialize};
 
 use crate::call::Usage;
 use crate::clock::ClockUsage;
@@ -15,7 +16,7 @@ use crate::history::{History, Name};
 use crate::plan::Case;
 
 /// A case with its number in the search.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Job {
     pub id: usize,
     pub case: Case,
@@ -30,7 +31,7 @@ pub struct State {
 }
 
 /// The record of one round.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Round {
     pub job: Job,
     pub started_at: Instant,
@@ -46,11 +47,22 @@ pub struct Round {
     pub recovery: Option<Duration>,
 }
 
+impl Round {
+    /// Returns whether its kill has waited for an early commit in vain.
+    pub fn lacks_kill(&self) -> bool {
+        self.is_complete
+            && self.job.case.faults.iter().any(Fault::is_optional)
+            && !self.fired.iter().any(Fault::is_optional)
+    }
+}
+
 /// Why a fault tested nothing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub enum Miss {
     NoRequest(Target),
     NoCommit,
+    /// A correct application never meets a kill at an early commit.
+    NoEarlyCommit,
     ErrorNotReceived,
     SignalNotReceived,
     NoTakeover,
@@ -68,6 +80,9 @@ impl Miss {
                 format!("the application sent no matching {} request", api.name())
             }
             Miss::NoCommit => "the application did not commit".into(),
+            Miss::NoEarlyCommit => {
+                "no commit came before its outputs, so the kill did not fire".into()
+            }
             Miss::ErrorNotReceived => "the error did not reach the application".into(),
             Miss::SignalNotReceived => "the signal reached no process".into(),
             Miss::NoTakeover => "no other instance started in time".into(),
@@ -83,7 +98,7 @@ impl Miss {
 }
 
 /// What the operating system shows of the application in a run without faults.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Observations {
     /// The addresses that it connects to, other than the cluster's.
     pub peers: BTreeSet<SocketAddr>,
@@ -101,7 +116,7 @@ pub struct Observations {
     pub problems: BTreeSet<String>,
     /// Why a broker first closed a connection after a request that it could not read.
     pub protocol_error: Option<String>,
-    pub login_failure: Option<seedlog_logins::LoginFailure>,
+    pub login_failure: Option<FailedLogin>,
     /// How it used each dependency.
     pub usage: BTreeMap<Name, Usage>,
     /// The most connections that it had to a server that trials may share.
@@ -110,8 +125,22 @@ pub struct Observations {
     pub clock: ClockUsage,
 }
 
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct FailedLogin {
+    pub problem: LoginProblem,
+    pub description: String,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+pub enum LoginProblem {
+    Certificate,
+    Handshake,
+    Mechanism,
+    Password,
+}
+
 /// A line of a timeline.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Note {
     pub at: Instant,
     /// The instance that printed the line, or nothing for a line of the timeline itself.
@@ -119,7 +148,7 @@ pub struct Note {
     pub message: String,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub enum End {
     /// The application had caught up, and was idle.
     Settled,
@@ -129,10 +158,12 @@ pub enum End {
     Aborted(String),
 }
 
-/// A finished trial.
-#[derive(Clone, Debug)]
-pub struct Finished {
-    pub history: History,
+/// A finished trial. A recording has the log of its observations instead of its history.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Finished<H = History> {
+    /// It is unique among the trials of a test.
+    pub id: usize,
+    pub history: H,
     pub rounds: Vec<Round>,
     /// The number of inputs after which the application was idle for long enough.
     pub settled: usize,
@@ -142,7 +173,26 @@ pub struct Finished {
     /// How long the application was idle at the end.
     pub idle: Duration,
     pub ended: Instant,
+    /// The recording of its cluster.
+    #[serde(skip)]
     pub recording: Option<PathBuf>,
+}
+
+impl<H> Finished<H> {
+    pub fn with_history<T>(&self, history: T) -> Finished<T> {
+        Finished {
+            id: self.id,
+            history,
+            rounds: self.rounds.clone(),
+            settled: self.settled,
+            end: self.end.clone(),
+            log: self.log.clone(),
+            observations: self.observations.clone(),
+            idle: self.idle,
+            ended: self.ended,
+            recording: self.recording.clone(),
+        }
+    }
 }
 
 impl Finished {

@@ -13,14 +13,16 @@ use crate::baseline::Baseline;
 use crate::call::{Access, Call, Operation, Protocol};
 use crate::claim::Kind;
 use crate::diagnosis::diagnose;
-use crate::event::{EventKind, Instance};
+use crate::event::EventKind;
 use crate::fault::{Action, Fault};
 use crate::history::{
     Batch, Commit, Destination, Fetch, Fields, History, Logged, Partition, Reader, Record, Reply,
     Row, Table, Trace,
 };
 use crate::inputs::{add_column, token};
-use crate::inventory::{Inventory, Scope};
+use crate::instance::Instance;
+use crate::inventory::Inventory;
+use crate::scope::Scope;
 use crate::verdict::{Violation, judge};
 
 /// The number of the user's inputs.
@@ -41,7 +43,8 @@ pub enum Output {
 /// the slowest case.
 #[must_use]
 pub fn judge_trial(output: Output, inputs: usize, fails: bool) -> usize {
-    let normal = History { passes: vec![COUNT], ..Service::new(output).run(2 * COUNT, false) };
+    let mut normal = Service::new(output).run(2 * COUNT, false);
+    normal.passes.push(COUNT);
     let mut scope = Scope::default();
     if output == Output::Topic {
         scope.named.insert(Destination::Topic(OUTPUT.into()));
@@ -158,7 +161,7 @@ impl Service {
         let history = &mut self.history;
         let id = u64::try_from(history.batches.len()).expect("it has 64 bits");
         history.add_record(&record, &[input]);
-        history.inputs[input].batches.push(history.batches.len());
+        history.inputs[input].batches.push(history.observed.batches.len());
         history.logged.insert(id, [(record.offset, Logged::Readable)].into());
         history.batches.push(Batch {
             at: record.at,

@@ -3,7 +3,7 @@
 //! `spec` reads the options, and `inputs` builds the records. A `trial` connects the application to
 //! a `cluster`, a `source`, a `sink` and each `dependency`, injects faults, and records a history.
 //! `search` runs the trials, and `report` words the results. `discovery` chooses the topics from a
-//! first run, and `obstacle` says why such a run has failed.
+//! first run, and `obstacle` says why such a run has failed. A `recording` saves the trials.
 //!
 //! The plan, the verdict and the diagnosis are pure functions of histories, in `seedlog-sim-judge`.
 //!
@@ -19,6 +19,7 @@ mod inputs;
 mod network;
 mod obstacle;
 mod process;
+mod recording;
 mod report;
 mod search;
 mod secrets;
@@ -30,8 +31,8 @@ mod trial;
 #[cfg(test)]
 use seedlog_sim_judge::fixtures;
 use seedlog_sim_judge::{
-    baseline, blind_spots, call, claim, clock, content, coverage, diagnosis, event, expiry, fault,
-    history, inventory, lineage, pace, plan, roles, verdict,
+    baseline, blind_spots, call, claim, clock, coverage, diagnosis, event, expiry, fault,
+    fault_free, history, instance, inventory, model, pace, plan, rules, scope, verdict,
 };
 
 pub use clock::ClockKind;
@@ -39,13 +40,14 @@ pub use discovery::{
     Discovery, Exit, FirstRun, Flow, InputCounts, Question, StubCall, TopicChoice, TopicRole,
     TopicUse,
 };
-pub use history::{
-    ConnectionAttempt, ConnectionOutcome, HostPort, RequestLine, ServerKind, TrialServer,
-};
+pub use history::{ConnectionOutcome, HostPort, RequestLine, TrialServer};
+pub use network::{ConnectionAttempt, ServerKind};
 pub use obstacle::{Obstacle, ObstacleKind, Setting, Step, application_error};
 pub use plan::Shard;
 pub use process::catch_termination;
+pub use recording::{RecordingError, is_trial_recording, judge_recording};
 pub use report::Outcome;
 pub use search::{Console, FirstRunError, SkippableNames, first_run, search, skippable_names};
+pub use secrets::SecretDetector;
 pub use spec::{SearchOptions, Spec, StoreOption, Test};
 pub use trial::Note;

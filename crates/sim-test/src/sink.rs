@@ -2,19 +2,25 @@
 
 use std::time::Instant;
 
-use seedlog_stores::{self as stores, Reader, Row, StoreError, StoreErrorKind, Table};
+use seedlog_stores::{StoreError, StoreErrorKind};
 
-use crate::inputs::{Finder, Inputs};
+use crate::inputs::Inputs;
 use crate::process::{
     COMMAND_TIMEOUT, Group, Parameters, ProcessError, Script, describe, replace_file,
 };
 
+const MAX_ERROR_LINES: usize = 30;
+
 /// The content of a sink at one moment.
+#[derive(Default)]
 pub struct Snapshot {
     /// The input of each occurrence of a token. One line may have many rows.
     pub rows: Vec<usize>,
     /// Why the content is wrong, if the sink can tell.
     pub failure: Option<String>,
+    pub exit_code: Option<i32>,
+    /// The last lines on stderr, after a failure.
+    pub errors: Vec<String>,
 }
 
 /// Reads a sink with the command of `--check`. That takes time, during which the trial goes on.
@@ -45,15 +51,6 @@ impl Sink<'_> {
 
     /// Returns the content once the read has ended.
     pub fn poll(&mut self) -> Result<Option<Snapshot>, StoreError> {
-        Ok(self.read()?.map(|snapshot| Snapshot {
-            rows: tokens(&self.inputs.finder, &snapshot),
-            failure: snapshot.failure,
-        }))
-    }
-}
-
-impl Reader for Sink<'_> {
-    fn read(&mut self) -> Result<Option<stores::Snapshot>, StoreError> {
         let Some((started, group)) = &mut self.running else { return Ok(None) };
         let Some((status, stdout)) = group.output() else {
             if started.elapsed() > COMMAND_TIMEOUT {
@@ -62,10 +59,14 @@ impl Reader for Sink<'_> {
             }
             return Ok(None);
         };
-        let mut snapshot = lines(&stdout);
+        let lines = stdout.split(|byte| *byte == b'\n');
+        let rows = lines.flat_map(|line| self.inputs.finder.in_line(line)).collect();
+        let mut snapshot = Snapshot { rows, exit_code: status.code(), ..Snapshot::default() };
         if !status.success() {
             let printed = String::from_utf8_lossy(&stdout);
-            let logged = group.log.lines().pop().map(|(_, line)| line);
+            snapshot.errors = group.log.lines().into_iter().map(|(_, line)| line).collect();
+            snapshot.errors.drain(..snapshot.errors.len().saturating_sub(MAX_ERROR_LINES));
+            let logged = snapshot.errors.last().cloned();
             let last = logged.or(printed.lines().last().map(|line| self.script.test.redact(line)));
             let last = last.iter().flat_map(|line| ": ".chars().chain(line.chars()));
             let last: String = last.filter(|it| !it.is_control()).take(200).collect();
@@ -74,19 +75,6 @@ impl Reader for Sink<'_> {
         self.running = None;
         Ok(Some(snapshot))
     }
-}
-
-/// Returns one table with a row for each line.
-fn lines(output: &[u8]) -> stores::Snapshot {
-    let mut table = Table::default();
-    let lines = output.split(|byte| *byte == b'\n');
-    table.rows.extend(lines.map(|line| Row::new(vec![Some(line.into())])));
-    stores::Snapshot::new(vec![table.into()])
-}
-
-fn tokens(finder: &Finder, snapshot: &stores::Snapshot) -> Vec<usize> {
-    let rows = snapshot.tables.iter().flat_map(|table| &table.rows);
-    rows.flat_map(|row| row.values.iter().flatten()).flat_map(|line| finder.in_line(line)).collect()
 }
 
 #[cfg(test)]

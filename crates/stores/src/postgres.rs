@@ -5,18 +5,14 @@ use std::sync::Arc;
 
 use seedlog_clock::Clock;
 use seedlog_postgres::{Database, Scope, Server};
-use seedlog_proxy::{ErrorKind, Framing, ServerClock, Upstream};
+use seedlog_proxy::{Framing, ServerClock, Upstream};
 
 use crate::error::{StoreError, StoreErrorKind};
-use crate::product::{ErrorCode, Idioms, Product, Site, Variable, Words};
+use crate::product::{Product, Variable};
 use crate::snapshot::{Reader, Row, Snapshot, Table};
 use crate::store::{Facts, InitialData, Placeholders, Settings, Store, TrialStore, url_encoded};
 
 pub static POSTGRES: Product = Product {
-    name: "PostgreSQL",
-    option: "postgres",
-    usage: "--postgres FILE.sql",
-    default_port: 5432,
     placeholders: &[
         "postgres",
         "postgres-jdbc",
@@ -28,16 +24,7 @@ pub static POSTGRES: Product = Product {
     ],
     variables: VARIABLES,
     removed_variables: &["PGHOSTADDR", "PGSERVICE"],
-    words: Words { table: "table", row: "row", transaction: "transaction", error_code: "SQLSTATE" },
-    idioms: Idioms {
-        insert_once: "a unique key and ON CONFLICT DO NOTHING",
-        atomic_update: "SET n = n + 1 or SELECT FOR UPDATE",
-        atomic_writes: "one transaction",
-        confirmed_writes: "synchronous_commit = on",
-    },
-    errors: ERRORS,
-    not_tested: &[],
-    prepare,
+    ..Product::new(&seedlog_catalog::stores::POSTGRES, prepare)
 };
 
 const VARIABLES: &[Variable] = &[
@@ -72,28 +59,6 @@ const VARIABLES: &[Variable] = &[
         ],
     },
     Variable { value: "disable", names: &["PGSSLMODE", "PGGSSENCMODE"] },
-];
-
-const ERRORS: &[ErrorCode] = &[
-    ErrorCode {
-        kind: ErrorKind::Conflict,
-        code: "40001",
-        description: "a serialization failure",
-        sites: &[Site::Read, Site::LockingRead, Site::Write, Site::TransactionWrite, Site::Commit],
-    },
-    ErrorCode { kind: ErrorKind::Conflict, code: "40P01", description: "a deadlock", sites: &[] },
-    ErrorCode {
-        kind: ErrorKind::ReadOnly,
-        code: "25006",
-        description: "a read-only error",
-        sites: &[Site::LockingRead, Site::Write, Site::TransactionWrite],
-    },
-    ErrorCode {
-        kind: ErrorKind::DuplicateKey,
-        code: "23505",
-        description: "a unique violation",
-        sites: &[],
-    },
 ];
 
 fn prepare(settings: &Settings) -> Result<Box<dyn Store>, StoreError> {

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use seedlog_catalog::stores::StoreKind;
+pub use seedlog_catalog::stores::{ErrorCode, Idioms, Site, Words};
 use seedlog_proxy::ErrorKind;
 
 use crate::error::StoreError;
@@ -30,20 +32,42 @@ pub struct Product {
     /// Noun phrases, such as `a crash of MySQL`.
     pub not_tested: &'static [&'static str],
     pub prepare: Prepare,
+    /// The part that needs no server.
+    #[doc(hidden)]
+    pub kind: &'static StoreKind,
 }
 
 impl Product {
+    /// Returns a product without placeholders or variables.
+    pub(crate) const fn new(kind: &'static StoreKind, prepare: Prepare) -> Product {
+        Product {
+            name: kind.name,
+            option: kind.option,
+            usage: kind.usage,
+            default_port: kind.default_port,
+            placeholders: &[],
+            variables: &[],
+            removed_variables: &[],
+            words: kind.words,
+            idioms: kind.idioms,
+            errors: kind.errors,
+            not_tested: kind.not_tested,
+            prepare,
+            kind,
+        }
+    }
+
     /// Returns whether its clients send SQL statements instead of commands.
     pub fn is_relational(&self) -> bool {
-        self.words.table == "table"
+        self.kind.is_relational()
     }
 
     pub fn error_of_kind(&self, kind: ErrorKind) -> Option<&'static ErrorCode> {
-        self.errors.iter().find(|error| error.kind == kind)
+        self.kind.error_of_kind(kind)
     }
 
     pub fn error_with_code(&self, code: &str) -> Option<&'static ErrorCode> {
-        self.errors.iter().find(|error| error.code == code)
+        self.kind.error_with_code(code)
     }
 }
 
@@ -67,57 +91,4 @@ pub struct Variable {
     /// A text with placeholders, such as `r2dbc:{mysql}`.
     pub value: &'static str,
     pub names: &'static [&'static str],
-}
-
-/// A product's own nouns, in the singular.
-#[non_exhaustive]
-pub struct Words {
-    pub table: &'static str,
-    pub row: &'static str,
-    pub transaction: &'static str,
-    /// What precedes the code of an error, such as `SQLSTATE`.
-    pub error_code: &'static str,
-}
-
-/// How a product does what the advice recommends. Each can follow the word "with".
-#[non_exhaustive]
-pub struct Idioms {
-    /// Such as `a unique key and ON CONFLICT DO NOTHING`.
-    pub insert_once: &'static str,
-    /// Such as `SET n = n + 1 or SELECT FOR UPDATE`.
-    pub atomic_update: &'static str,
-    /// Such as `one transaction`.
-    pub atomic_writes: &'static str,
-    /// The setting that makes a client wait for its writes, such as `synchronous_commit = on`.
-    pub confirmed_writes: &'static str,
-}
-
-/// An error of a product that has a meaning for a test.
-#[derive(Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ErrorCode {
-    pub kind: ErrorKind,
-    /// What the framing reports as the error of a response.
-    pub code: &'static str,
-    /// A noun phrase, such as `a deadlock`.
-    pub description: &'static str,
-    /// Where a real server returns it and the framing can inject it. It may be empty.
-    pub sites: &'static [Site],
-}
-
-/// A kind of request at which an error can occur.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Site {
-    Read,
-    LockingRead,
-    /// A write whose request also commits it.
-    Write,
-    /// A write that a later request commits.
-    TransactionWrite,
-    /// A request that commits earlier writes.
-    Commit,
-    /// A request that commits a guarded statement.
-    GuardedCommit,
-    BulkItem,
 }

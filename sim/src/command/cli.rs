@@ -139,6 +139,9 @@ pub enum Command {
     /// The recording of a served cluster (`sim serve --record`) contains the requests of its
     /// clients and its commands. The replay runs the cluster's side again, without the clients.
     ///
+    /// A test recording (`sim test --record`) contains what each trial observed. The replay judges
+    /// the trials again and prints the report, without the application.
+    ///
     /// A node recording (`seedlog broker --record`) contains every input of the node. The replay
     /// feeds them to the same state machine, and checks its internal invariants after every step.
     ///
@@ -427,9 +430,9 @@ pub struct DiffArgs {
 
 #[derive(Args, Debug)]
 pub struct ReplayArgs {
-    /// A file written by `sim run --record`, `sim serve --record` or `seedlog broker --record`.
+    /// A file that `sim run`, `sim test`, `sim serve` or `seedlog broker` wrote with --record.
     pub recording: PathBuf,
-    /// For a served cluster: write a self-contained HTML page with its events.
+    /// For a test or a served cluster: write a self-contained HTML page.
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
     /// Draw network and disk delays from this seed, to replay the same faults with different

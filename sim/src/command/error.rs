@@ -12,6 +12,8 @@ use crate::scenario;
 #[derive(Debug, thiserror::Error)]
 pub enum CommandError {
     #[error(transparent)]
+    Trials(#[from] seedlog_sim_test::RecordingError),
+    #[error(transparent)]
     Scenario(#[from] scenario::Error),
     #[error(transparent)]
     File(#[from] FileError),
@@ -105,6 +107,8 @@ pub enum OptionError {
 /// A recording is unreadable, or its kind does not fit the command.
 #[derive(Debug, thiserror::Error)]
 pub enum RecordingError {
+    #[error("{file} has the trials of `sim test`; only --json and --html apply to it")]
+    OptionOfTrials { file: String },
     #[error("{file}: {source}")]
     Unreadable { file: String, source: Unreadable },
     #[error("{file}: is a recording; use `sim replay`, or pass its scenario instead")]

@@ -12,6 +12,12 @@ use crate::scenario::text::read_file;
 /// Replays a run, and reports where it diverges from the recording.
 pub fn command(args: &ReplayArgs) -> Result<u8, CommandError> {
     let file = args.recording.display().to_string();
+    if seedlog_sim_test::is_trial_recording(&args.recording) {
+        if args.trace || args.state_changes || args.delays.is_some() || args.exact {
+            return Err(RecordingError::OptionOfTrials { file }.into());
+        }
+        return super::test::replay(&args.recording, args.html.as_deref(), args.json);
+    }
     if seedlog_sim_live::recording::is_recording(&args.recording) {
         if args.trace || args.state_changes || args.delays.is_some() {
             return Err(RecordingError::TraceOfServed { file }.into());

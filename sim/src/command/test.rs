@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::fmt::Write as _;
 use std::fs::File;
-use std::io::{ErrorKind, Write as _};
+use std::io::{ErrorKind, IsTerminal, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -11,7 +11,7 @@ use seedlog_sim_test::{Console, Note, Outcome, SearchOptions, Shard, Spec, Test,
 
 use super::cli::{ShardChoice, shard};
 use super::error::CommandError;
-use super::output::{Case, CommandReport, Output, Suite, warn};
+use super::output::{Case, CommandReport, Output, Suite, check_file, warn};
 use super::sweep::fleet;
 use super::{explain, print, progress};
 use crate::run::Verdict;
@@ -46,6 +46,10 @@ pub struct TestArgs {
     /// Write an HTML page that follows an affected record, or shows what was tested.
     #[arg(long, value_name = "FILE", help_heading = "Reports")]
     pub html: Option<PathBuf>,
+    /// Save the trials without their secrets. `sim replay FILE` then prints the report without the
+    /// application.
+    #[arg(long, value_name = "FILE", help_heading = "Reports")]
+    pub record: Option<PathBuf>,
     #[command(flatten)]
     pub spec: Spec,
     #[command(flatten)]
@@ -158,6 +162,55 @@ fn test_file(
     }
 }
 
+/// Returns whether the user at the terminal lets the application connect to a server.
+fn is_allowed(server: &str) -> bool {
+    if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
+        return false;
+    }
+    eprint!(
+        "Let the application connect to {server}? It may get thousands of requests, which the \
+         test does not judge. [y/N] "
+    );
+    // A read goes on after Ctrl-C, because that signal is caught.
+    let reader = std::thread::spawn(|| std::io::stdin().lines().next());
+    while !reader.is_finished() {
+        if progress::is_interrupted() {
+            return false;
+        }
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
+    matches!(reader.join(), Ok(Some(Ok(line))) if ["y", "yes"].contains(&line.trim().to_lowercase().as_str()))
+}
+
+/// Runs a test, and again if the user allows the servers that it has refused.
+fn search_with_consent(test: &mut Test, args: &TestArgs) -> Result<Outcome, CommandError> {
+    loop {
+        args.record.iter().try_for_each(|path| test.start_recording(path))?;
+        let outcome = with_console(args.verbose, |console| {
+            search(test, args.replay.is_some(), args.html.is_some(), console)
+        });
+        let outcome = outcome.map_err(CommandError::Test)?;
+        let servers = outcome.undeclared_servers();
+        if servers.is_empty()
+            || progress::is_interrupted()
+            || !servers.iter().all(|server| is_allowed(server))
+        {
+            return Ok(outcome);
+        }
+        warn(&format!("starting again with --ignore-call {}", servers.join(" --ignore-call ")));
+        test.options.ignore_call.extend_from_slice(servers);
+    }
+}
+
+/// Prints the report of a recorded test, and returns the exit code of its verdict.
+pub fn replay(path: &Path, html: Option<&Path>, json: bool) -> Result<u8, CommandError> {
+    let output = Output { json, junit: None, html };
+    output.check(&[path])?;
+    let outcome = seedlog_sim_test::judge_recording(path)?;
+    let name = outcome.name().to_owned();
+    Ok(output.write(report(&name, outcome, html.is_some()))?)
+}
+
 /// Tests an application, and returns the exit code of the verdict.
 pub fn command(args: &TestArgs) -> Result<u8, CommandError> {
     let mut options = args.options.clone();
@@ -176,6 +229,7 @@ pub fn command(args: &TestArgs) -> Result<u8, CommandError> {
     let output =
         Output { json: args.json, junit: args.junit.as_deref(), html: args.html.as_deref() };
     output.check(file.as_slice())?;
+    args.record.iter().try_for_each(|path| check_file(path, file.as_slice()))?;
     if let Some(file) = file {
         warn(&format!("{} runs these commands:", file.display()));
         test.commands().iter().for_each(|command| warn(&format!("  {command}")));
@@ -189,15 +243,12 @@ pub fn command(args: &TestArgs) -> Result<u8, CommandError> {
             servers.iter().for_each(|server| warn(&format!("  {server}")));
         }
     }
-    let result = with_console(args.verbose, |console| {
-        search(&test, args.replay.is_some(), args.html.is_some(), console)
-    });
-    let mut outcome = match result {
+    let mut outcome = match search_with_consent(&mut test, args) {
         Err(_) if progress::is_interrupted() => {
             warn("sim: interrupted");
             return Ok(progress::INTERRUPTED);
         }
-        result => result.map_err(CommandError::Test)?,
+        result => result?,
     };
     let replayed = args.replay.as_deref();
     let saved = save(&test, &mut outcome, replayed).and_then(|()| {
@@ -206,6 +257,8 @@ pub fn command(args: &TestArgs) -> Result<u8, CommandError> {
     if let Err(error) = saved {
         warn(&format!("sim: cannot write the replay file to the current directory: {error}"));
     }
+    let recorded = test.finish_recording(&outcome);
     let exit_code = output.write(report(test.name(), outcome, args.html.is_some()))?;
+    recorded?;
     Ok(if progress::is_interrupted() { progress::INTERRUPTED } else { exit_code })
 }

@@ -50,9 +50,9 @@ pub fn statement() -> Statement {
 
 pub fn details(kind: Replication) -> StatementDetails {
     let command = match kind {
-        Replication::Start | Replication::InUse => "START",
         Replication::Change => "READ",
         Replication::Confirmation => "CONFIRM",
+        Replication::Start | Replication::InUse | _ => "START",
     };
     StatementDetails {
         name: OBJECT.into(),

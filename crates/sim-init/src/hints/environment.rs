@@ -48,7 +48,7 @@ pub fn documented(repository: &Repository) -> Settings {
         let value = syntax::expand(&value, |name| known.get(name).cloned());
         let value = if value.is_empty() && has_word(&name, "sasl ssl username password") {
             None
-        } else if regex!(r"(?i)^$|<.*>|^your[-_ ]|\{").is_match(&value) {
+        } else if regex!(r"(?i)^$|<.*>|^your[-_ ]|\{").is_match(&value.replace("{env:", "")) {
             guess(repository, &name)
         } else {
             Some(public_value(&name, &value))

@@ -1,9 +1,10 @@
 //! The structure of a JSON input, and its text with tokens.
 
 use seedlog_schemas::IdKind;
+use seedlog_sim_test::SecretDetector;
 use serde_json::Value;
 
-use crate::secrets::{is_credential, replace_inside};
+use crate::secrets::is_credential;
 use crate::text::{ends_with_word, has_word, is_listed, letters, regex, shared_words};
 
 pub const MAX_DEPTH: usize = 5;
@@ -129,7 +130,7 @@ impl Shape {
                     || text.contains('{')
                     || text.len() > 100
                     || text == "string"
-                    || replace_inside(text, "") != *text;
+                    || SecretDetector::replace_inside(text, "") != *text;
                 if is_unusable { Shape::Text } else { Shape::Example(text.clone()) }
             }
             Value::Number(_) if IdKind::of(name).is_some() || is_credential(name) => Shape::Integer,

@@ -7,49 +7,22 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Change, Content, Shape, Stability, count_set, has_word, is_unset, number, text, text_as,
-    values, without_indexes,
+    Change, Content, Shape, Stability, count_set, is_unset, number, text, text_as, values,
 };
 use crate::call::{Access, Call, Protocol};
+use crate::fields::{is_status, without_indexes};
 use crate::history::{Destination, Field, Fields, History, Trace};
+use crate::rules::Rule;
 
-const STATUS_WORDS: &[&str] = &["phase", "stage", "state", "status", "step"];
 /// A column with more final values than this may have others that no run has shown.
 const MAX_STATUSES: usize = 4;
-/// The words for columns that say how a row was processed. A retry or load may change them.
-const RETRY_WORDS: &[&str] = &[
-    "attempt",
-    "attempts",
-    "by",
-    "deliveries",
-    "duplicate",
-    "duplicates",
-    "error",
-    "headers",
-    "host",
-    "instance",
-    "lease",
-    "lock",
-    "locked",
-    "offset",
-    "owner",
-    "partition",
-    "redelivered",
-    "retries",
-    "retry",
-    "revision",
-    "seen",
-    "tries",
-    "version",
-    "worker",
-];
 
 /// What the outputs of an input in one destination look like when they are complete.
 #[derive(Clone, Debug, Default)]
 pub struct Profile {
-    shape: Shape,
+    pub(super) shape: Shape,
     /// The values with which each status column has ended.
-    final_statuses: BTreeMap<String, BTreeSet<String>>,
+    pub(super) final_statuses: BTreeMap<String, BTreeSet<String>>,
     /// Whether the number of occurrences of a token differs without faults.
     occurrences_vary: bool,
     /// Whether a row can be updated by a statement that names no input or no table.
@@ -149,10 +122,6 @@ impl Profile {
     }
 }
 
-pub fn is_status(path: &str, field: &Field) -> bool {
-    *field != Field::Clock && has_word(path, STATUS_WORDS)
-}
-
 /// Returns whether some kind of statement took effect less often than without faults.
 fn lacks_write(normal: &[&Call], writes: &[&Call]) -> bool {
     normal.iter().any(|call| {
@@ -210,16 +179,17 @@ impl Content {
             let is_unset = is_unset(&value) || value == "\"f\"";
             let lacks_write = lacks_write(&normal_writes, &writes);
             let is_about_retries =
-                has_word(path, RETRY_WORDS) && !(lacks_write && (is_unset || is_status));
+                Rule::RetryField.matches(path) && !(lacks_write && (is_unset || is_status));
             if is_about_retries || self.is_ignored(path) {
                 continue;
             }
-            let is_loss = is_time
-                || lacks_write
-                || ((is_status || number(&value).is_none())
-                    && is_intermediate(&normal_writes, &value))
-                || ((is_status || is_unset)
-                    && (profile.has_hidden_updates || ends_differently(&normal_writes, &writes)));
+            // The row has a value that a later write replaces without faults.
+            let is_halfway =
+                (is_status || number(&value).is_none()) && is_intermediate(&normal_writes, &value);
+            // The write that sets the value may be missing, although none is known to be.
+            let may_lack_write = (is_status || is_unset)
+                && (profile.has_hidden_updates || ends_differently(&normal_writes, &writes));
+            let is_loss = is_time || lacks_write || is_halfway || may_lack_write;
             let expected = expected.iter().filter(|text| **text != value);
             let expected = expected.min_by_key(|text| found.contains(text)).cloned();
             let numbers = number(&value).zip(expected.as_deref().and_then(number));
@@ -252,7 +222,7 @@ impl Content {
                 let stable = fields.iter().filter(|(path, _)| {
                     profile.is_constant(path)
                         && !self.is_ignored(path)
-                        && !has_word(path, RETRY_WORDS)
+                        && !Rule::RetryField.matches(path)
                 });
                 stable.map(|(path, field)| format!("{path}={}", text_as(field, input, 0))).collect()
             };

@@ -4,25 +4,25 @@
 //! one, the last for each key and window is compared.
 
 mod completeness;
+mod roles;
 mod tables;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog::ids::TopicName;
 use seedlog::time::Instant;
-use seedlog_sim_run::run::shell_word;
+use seedlog_catalog::text::shell_word;
 
 use self::completeness::Profile;
-pub use self::completeness::{Deviation, InputIn, is_status};
+pub use self::completeness::{Deviation, InputIn};
 use self::tables::TableShape;
 use crate::call::TableName;
+use crate::fields::{field_name, without_indexes};
 use crate::history::{Destination, Field, Fields, History, Name, Trace, Update};
-use crate::roles;
+use crate::model::Model;
+use crate::rules::Rule;
+use crate::rules::fields::{is_offset, is_partition};
 use crate::tokens::token;
-
-/// The words that name a field as the bound of a window.
-const WINDOW_WORDS: [&str; 8] =
-    ["window", "start", "end", "bucket", "period", "minute", "hour", "day"];
 
 /// The start of the names of the headers that the test adds. An application may copy them.
 const OWN_HEADERS: &str = ".seedlog-";
@@ -92,19 +92,6 @@ pub struct Content {
     pub ignored: Vec<String>,
 }
 
-pub fn without_indexes(path: &str) -> String {
-    if !path.contains('[') && !path.starts_with(|first: char| first.is_ascii_digit()) {
-        return path.into();
-    }
-    let rest = |part| str::trim_start_matches(part, |character: char| character.is_ascii_digit());
-    path.split('[').map(rest).collect::<Vec<&str>>().join("[")
-}
-
-/// Returns a path as the user writes it.
-pub fn field_name(path: &str) -> &str {
-    path.strip_prefix("value.").unwrap_or(path)
-}
-
 /// Returns the text of a field, with the token of the input `base` instead of that of `input`.
 fn text_as(field: &Field, input: usize, base: usize) -> String {
     match field {
@@ -140,26 +127,9 @@ fn is_input_position(path: &str, output: &Fields, trace: &Trace) -> bool {
     };
     let text = output.get(path).and_then(Field::text);
     text.and_then(|text| text.trim_matches('"').parse::<i64>().ok()).is_some_and(|value| {
-        (value == input.offset && has_word(path, &["offset"]))
-            || (value == i64::from(input.partition.index) && has_word(path, &["partition"]))
+        (value == input.offset && is_offset(path))
+            || (value == i64::from(input.partition.index) && is_partition(path))
     })
-}
-
-/// Splits a name such as `value.orderId` into words in lower case.
-pub fn words(path: &str) -> Vec<String> {
-    let mut spaced = String::new();
-    for (before, letter) in " ".chars().chain(path.chars()).zip(path.chars()) {
-        if letter.is_uppercase() && before.is_lowercase() {
-            spaced.push(' ');
-        }
-        spaced.push(letter.to_ascii_lowercase());
-    }
-    let words = spaced.split([' ', '.', '_', '-', ':', '/', '[', ']']);
-    words.filter(|word| !word.is_empty()).map(Into::into).collect()
-}
-
-pub fn has_word(path: &str, candidates: &[&str]) -> bool {
-    words(path).iter().any(|word| candidates.contains(&word.as_str()))
 }
 
 /// Returns whether a value is NULL, or the empty text or zero time that Go writes instead.
@@ -182,7 +152,7 @@ fn window_paths(updates: &[&Update]) -> Vec<String> {
     let is_bound = |path: &&String| {
         let mut fields = updates.iter().filter_map(|update| update.fields.get(*path));
         // A name such as `window_total` is not enough: a count has few digits.
-        let is_named = has_word(path, &WINDOW_WORDS);
+        let is_named = Rule::WindowField.matches(path);
         fields.all(|field| match field {
             Field::Clock => is_named,
             Field::Value { text, is_round_time } => *is_round_time || (is_named && text.len() > 4),
@@ -304,8 +274,13 @@ impl Shape {
 
 impl Content {
     /// Learns from two runs without faults, whose first pass has `count` inputs.
-    pub fn new(runs: [&History; 2], count: usize, judged: &BTreeSet<Destination>) -> Content {
-        let tables = TableShape::all(runs, &roles::of(runs[1]));
+    pub fn new(
+        runs: [&History; 2],
+        count: usize,
+        judged: &BTreeSet<Destination>,
+        model: &Model,
+    ) -> Content {
+        let tables = TableShape::all(runs, &model.tables);
         let mut content = Content { tables, ..Content::default() };
         for destination in judged {
             content.profiles.insert(destination.clone(), Profile::new(runs, count, destination));

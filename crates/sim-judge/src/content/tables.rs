@@ -4,14 +4,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    Change, Content, Stability, WINDOW_WORDS, field_name, has_time, has_word, number, text,
-    without_indexes,
-};
+use super::{Change, Content, Stability, has_time, number, text};
 use crate::call::TableName;
+use crate::fields::{field_name, without_indexes};
 use crate::history::{Destination, Field, History, Name, Row, Table};
-use crate::inventory::bookkeeping;
-use crate::roles::{Role, Roles};
+use crate::model::{Role, Roles};
+use crate::rules::Rule;
+use crate::rules::fields::{is_period, is_reference};
 use crate::tokens::token;
 
 /// What is normal for a table.
@@ -62,10 +61,6 @@ fn has_token(text: &str, tokens: &BTreeSet<String>) -> bool {
     (0..text.len()).filter_map(|at| text.get(at..at + length)).any(|part| tokens.contains(part))
 }
 
-fn is_period(path: &str) -> bool {
-    has_word(path, &WINDOW_WORDS) || has_word(path, &["date"])
-}
-
 impl TableShape {
     fn input_of(&self, row: &Row) -> Option<usize> {
         if self.is_sink { row.inputs.last().copied() } else { None }
@@ -103,7 +98,7 @@ impl TableShape {
                 shape.unstable.insert(path);
             } else if other.get(&path) != Some(&cells) {
                 // A total that differs between two runs without faults may have a race.
-                let is_id = table.key.contains(&path) || has_word(&path, &["id"]);
+                let is_id = table.key.contains(&path) || is_reference(&path);
                 if !is_sink && !is_id && cells.iter().all(|cell| cell.is_amount(&tokens)) {
                     shape.racing.insert(path.clone());
                 }
@@ -127,14 +122,14 @@ impl TableShape {
 
     /// Learns the tables that the inputs change.
     pub fn all(runs: [&History; 2], roles: &Roles) -> BTreeMap<Name, TableShape> {
-        let kept = roles.iter().filter(|(name, role)| match role {
+        let kept = roles.iter().filter(|(_, choice)| match choice.role {
             _ if !runs[1].is_fixed => false,
             Role::Sink => true,
-            Role::State => !bookkeeping::is_table(name),
+            Role::State => choice.rule != Rule::FrameworkTable,
             Role::Emptied | Role::Transient | Role::Lock => false,
         });
         let shape = |name, role| TableShape::new(runs, name, role == Role::Sink);
-        kept.filter_map(|(name, role)| Some((name.clone(), shape(name, *role)?))).collect()
+        kept.filter_map(|(name, choice)| Some((name.clone(), shape(name, choice.role)?))).collect()
     }
 }
 

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::{Cause, Evidence, Explanation, explained};
 use crate::claim::Kind;
-use crate::event::Instance;
 use crate::fault::Action;
 use crate::history::{CommitIndex, ExtraKind, Hang, Record};
+use crate::instance::Instance;
 
 /// A consumer whose last fetch is more recent than this still fetches.
 pub const RECENT_FETCH: Duration = Duration::from_secs(10);

@@ -8,11 +8,13 @@ use crate::call::{Access, Call, CallError, Protocol, Replication};
 use crate::history::{History, describe_duration};
 
 fn fact(call: &Call, text: &str) -> Fact {
+    // A delayed read shows the state at the time of its response.
+    let at = call.executed.filter(|_| call.is_read()).unwrap_or(call.at);
     let kind = if call.is_read() { FactKind::Fetch } else { FactKind::Send };
     Fact {
         location: Some(call.operation.dependency.clone()),
         is_problem: call.failure.is_some() || (!call.is_read() && call.committed.is_none()),
-        ..Fact::new(call.at, kind, &call.by, format!("{} {text}", call.by))
+        ..Fact::new(at, kind, &call.by, format!("{} {text}", call.by))
     }
 }
 
@@ -110,7 +112,43 @@ fn transaction(calls: &[&Call]) -> Fact {
         (None, true, None) => "; the transaction was never committed".into(),
         (None, false, _) => String::new(),
     };
-    fact(main, &(parts.join(", ") + &end))
+    let mut whole = fact(main, &(parts.join(", ") + &end));
+    if let Some(last) = ending(main) {
+        whole.parts = calls.iter().map(|call| beginning(call)).chain([last]).collect();
+    }
+    whole
+}
+
+/// Describes a write without its commit.
+fn beginning(call: &Call) -> Fact {
+    if call.is_in_transaction {
+        return fact(
+            call,
+            &format!("{} in a transaction", statement(call, (!call.has_tokens()).then_some("a"))),
+        );
+    }
+    fact(
+        call,
+        &format!("sent {}{}", call.operation, if call.has_tokens() { " for it" } else { "" }),
+    )
+}
+
+/// Describes the commit or the failure of a write.
+fn ending(call: &Call) -> Option<Fact> {
+    let at = call
+        .committed
+        .or(call.failure.as_ref().map(|failure| failure.at))
+        .filter(|_| call.is_change())?;
+    let operation = &call.operation;
+    let text = match (failure(call), call.committed) {
+        (Some(reason), Some(_)) => format!("{reason}; its {operation} took effect"),
+        (Some(reason), None) => format!("{reason}; its {operation} had no effect"),
+        (None, _) if call.is_in_transaction => {
+            format!("committed the transaction with {operation}")
+        }
+        (None, _) => format!("completed {operation}, which took effect"),
+    };
+    Some(Fact { at, ..fact(call, &text) })
 }
 
 fn request(call: &Call, earlier: &[&Call]) -> Fact {
@@ -136,7 +174,9 @@ fn request(call: &Call, earlier: &[&Call]) -> Fact {
     let operation = &call.operation;
     let to = &call.operation.dependency;
     let subject = if call.has_tokens() { " for it" } else { "" };
-    fact(call, &format!("sent {operation}{subject} to {to}{key}{failure}{effect}"))
+    let sent = format!("sent {operation}{subject} to {to}{key}");
+    let parts = ending(call).filter(|_| is_write).map(|last| vec![fact(call, &sent), last]);
+    Fact { parts: parts.unwrap_or_default(), ..fact(call, &format!("{sent}{failure}{effect}")) }
 }
 
 /// Returns the calls for an input, and those without tokens that follow them or have failed.

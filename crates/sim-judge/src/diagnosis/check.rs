@@ -3,8 +3,8 @@
 use seedlog::time::Instant;
 
 use super::{Cause, Evidence, Explanation, explained};
-use crate::event::Instance;
 use crate::history::{Check, CommitIndex, EventKind, Fetch, Logged, Trace};
+use crate::instance::Instance;
 
 /// Returns the first and the last delivery of an input from its topic, if there were several.
 fn redelivery(trace: &Trace) -> Option<(&Fetch, &Fetch)> {

@@ -10,10 +10,10 @@ use super::step::{Step, is_poll};
 use super::{Cause, Detail, Evidence, Explanation, explained, explained_with};
 use crate::call::{Access, Call, Operation, Protocol, TableName};
 use crate::claim::Kind;
-use crate::event::{EventKind, Instance};
+use crate::event::EventKind;
 use crate::history::{Batch, Commit, Destination, History, Name, Submission, Trace};
-use crate::verdict::Problem;
-use crate::verdict::unfinished;
+use crate::instance::Instance;
+use crate::verdict::{Problem, unfinished};
 
 /// The most calls of an instance between a read and a write that rests on it.
 const MAX_CALLS_AFTER_READ: usize = 1_000;
@@ -106,6 +106,10 @@ fn kind_of_partial_request(trace: &Trace, destination: &Destination, calls: &[&C
     if is_in_database { Cause::SplitTransaction } else { Cause::DualWrite }
 }
 
+fn is_stream_acknowledgment(call: &Call) -> bool {
+    &*call.operation.verb == "XACK" && call.executed.is_some()
+}
+
 pub fn is_command(call: &Call) -> bool {
     call.operation.product().is_some_and(|product| !product.is_relational())
 }
@@ -196,6 +200,8 @@ impl<'a> Evidence<'a> {
             && let Some(cause) = self.misused_key(call, input)
         {
             return explained(cause, &call.by);
+        } else if let Some(read) = self.unclaimed_read(input, step) {
+            return Some(Explanation::at_call(Cause::PendingEntryNotClaimed, read));
         } else if let Some(removal) = outbox_removal(history, input)
             && step.is_none_or(|step| step.input_topic().is_none())
             && self.is_relayed(input, destination)
@@ -220,6 +226,20 @@ impl<'a> Evidence<'a> {
             None => destination.topic().is_none() && !write.is_some_and(Call::has_effect),
         };
         self.explain_completion(input, step, &done, is_unwritten)
+    }
+
+    /// Returns the read with which an instance took an entry of a Redis stream, if it then stopped
+    /// without an acknowledgment, and no instance read that entry again.
+    fn unclaimed_read(&self, input: usize, step: Option<Step<'a>>) -> Option<&'a Call> {
+        let history = self.history;
+        let read = history.calls_of(input).rfind(|call| call.has_polled(input))?;
+        let mut later = history.calls.iter().filter(|call| call.by == read.by && call.at > read.at);
+        let mut normal = self.baseline.history.calls.iter();
+        // Without any XACK, the reader may use NOACK, which leaves nothing pending.
+        let is_pending = &*read.operation.verb == "XREADGROUP"
+            && normal.any(is_stream_acknowledgment)
+            && !later.any(is_stream_acknowledgment);
+        (is_pending && step?.is_relay() && self.was_interrupted(&read.by)).then_some(read)
     }
 
     /// Returns whether a batch got no error that the application could see. No call explains that.
@@ -300,6 +320,10 @@ impl<'a> Evidence<'a> {
             && step.is_some_and(|step| self.commits_highest_offset(&step, commit));
         let cause = if is_overtaken {
             Cause::HighestOffset
+        } else if !is_skipped && is_unwritten && self.has_ignored_failure(done.by, failed.at) {
+            let has_retried = has_failed_repeatedly(&self.calls_at(input, step), done.by);
+            let cause = if has_retried { Cause::RetriesExhausted } else { Cause::SwallowedError };
+            return explained_with(cause, done.by, Some(Detail::AfterEarlyCommit));
         } else if !is_skipped {
             is_unwritten.then_some(Cause::CommitBeforeProcessing)?
         } else if has_failed_repeatedly(&self.calls_at(input, step), done.by)

@@ -179,11 +179,32 @@ impl Evidence<'_> {
             let covered = (&commit.of, 0)..(&commit.of, commit.offset.max(0));
             let input = *positions.range(covered).next_back()?.1;
             attempts(&self.baseline.history, input % self.baseline.count(), step).first()?;
-            let attempts = attempts(history, input, step);
-            let mut acks = attempts.iter().filter_map(|attempt| attempt.acknowledged);
-            Some(acks.any(|at| at <= commit.at))
+            Some(self.is_acknowledged(history, input, step, commit.at))
         });
         each.min() == Some(true)
+    }
+
+    /// Returns whether all writes of a step for an input were acknowledged by some time.
+    fn is_acknowledged(
+        &self,
+        history: &History,
+        input: usize,
+        step: &Step<'_>,
+        time: Instant,
+    ) -> bool {
+        let all = attempts(history, input, step);
+        let acknowledged =
+            all.iter().filter(|attempt| attempt.acknowledged.is_some_and(|at| at <= time)).count();
+        let normal = &self.baseline.history;
+        let base = input % self.baseline.count();
+        let Some(topic) = step.output_topic() else {
+            return acknowledged >= attempts(normal, base, step).len();
+        };
+        let expected = normal.inputs[base].outputs_in(topic).count().max(1);
+        // One batch can have several of the records.
+        acknowledged >= expected
+            || (acknowledged == all.len()
+                && history.inputs[input].outputs_in(topic).count() >= expected)
     }
 
     /// Returns whether the traffic shows that outputs had not reached the producer at a commit.

@@ -217,7 +217,10 @@ impl Evidence<'_> {
         if let Some(setting) = client_setting(cause, software) {
             return Fix::setting(format!("set {setting}"));
         }
-        let fix = self.detailed_fix(explanation, software, product, input);
+        let mut fix = self.detailed_fix(explanation, software, product, input);
+        if matches!(explanation.detail, Some(Detail::AfterEarlyCommit)) {
+            fix.text += "; also commit later, because this offset was committed before the failure";
+        }
         let may_be_client = matches!(explanation.detail, Some(Detail::UnsentAtShutdown))
             && fix.culprit == Some(Culprit::Application);
         if may_be_client { fix.or_closing_client(software) } else { fix }
@@ -295,7 +298,7 @@ impl Evidence<'_> {
             None if cause == Cause::IgnoredSendError => {
                 fix.text = format!("{}; {NEXT_COMMIT}", fix.text);
             }
-            Some(Detail::UnsentAtShutdown) | None => {}
+            Some(Detail::UnsentAtShutdown | Detail::AfterEarlyCommit) | None => {}
         }
         fix.text += self.further_advice(explanation);
         fix

@@ -1,12 +1,12 @@
 //! Words a cause and its fix in the terms of a store.
 #![expect(clippy::wildcard_enum_match_arm, reason = "most causes have nothing to do with a store")]
 
-use seedlog_stores::{Idioms, Product, Words};
+use seedlog_catalog::stores::{Idioms, StoreKind, Words};
 
 use super::Cause;
 use crate::call::Operation;
 
-pub fn explanation(cause: Cause, store: Option<&Product>) -> String {
+pub fn explanation(cause: Cause, store: Option<&StoreKind>) -> String {
     let Some(Words { row, .. }) = store.map(|product| &product.words) else {
         return cause.text().into();
     };
@@ -23,7 +23,7 @@ pub fn explanation(cause: Cause, store: Option<&Product>) -> String {
 }
 
 /// Returns `None` if the general fix needs no idiom.
-pub fn fix(cause: Cause, store: &Product) -> Option<String> {
+pub fn fix(cause: Cause, store: &StoreKind) -> Option<String> {
     let Idioms { insert_once, atomic_update, atomic_writes, confirmed_writes, .. } = store.idioms;
     let Words { table, .. } = store.words;
     Some(match cause {

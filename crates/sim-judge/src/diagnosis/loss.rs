@@ -11,9 +11,9 @@ use super::step::Step;
 use super::{Cause, Detail, Evidence, Explanation, explained, explained_with};
 use crate::call::Protocol;
 use crate::claim::Kind;
-use crate::event::Instance;
 use crate::fault::{Action, Target};
 use crate::history::{Batch, Commit, Destination, EventKind, Fetch, Logged};
+use crate::instance::Instance;
 use crate::verdict::{Problem, missing, wrongly_rejected_by};
 
 /// A commit that is this much later than usual may have waited for a timeout.
@@ -322,6 +322,12 @@ impl<'a> Evidence<'a> {
             return None;
         } else {
             let kind = loss.step.map(|step| self.kind_of_early_commit(loss.input, &step, commit));
+            let is_ignored =
+                last.failure().is_some() && self.has_ignored_failure(&commit.by, last.at);
+            if is_ignored && kind != Some(Cause::HighestOffset) {
+                let cause = self.kind_of_commit_after_error(loss, last);
+                return explained_with(cause, &commit.by, Some(Detail::AfterEarlyCommit));
+            }
             kind.unwrap_or(Cause::CommitBeforeAck)
         };
         explained(cause, &commit.by)

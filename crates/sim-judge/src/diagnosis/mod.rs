@@ -37,18 +37,18 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use seedlog::time::Instant;
-pub use seedlog_sim_run::cause::{Cause, Culprit, Software};
-use seedlog_sim_run::delivery::counted;
-use seedlog_stores::Product;
+pub use seedlog_catalog::cause::{Cause, Culprit, Software};
+use seedlog_catalog::stores::StoreKind;
+use seedlog_catalog::text::counted;
 
 use crate::baseline::Baseline;
 use crate::call::{Call, Operation, TableName};
 use crate::claim::Kind;
 use crate::content::Change;
-use crate::event::Instance;
 use crate::expiry::Locks;
 use crate::fault::{Action, Class, Fault};
 use crate::history::{Batch, Event, EventKind, History, Name, describe_duration};
+use crate::instance::Instance;
 use crate::verdict::{Judgment, Problem, Violation, unfinished};
 use fix::Fix;
 pub use known_issue::KnownIssue;
@@ -83,6 +83,31 @@ pub struct Diagnosis {
 }
 
 impl Diagnosis {
+    /// Returns one for a run without faults, which has no baseline to be compared with.
+    pub(crate) fn without_faults(
+        violation: Violation,
+        cause: Cause,
+        summary: &str,
+        timeline: Vec<Fact>,
+    ) -> Diagnosis {
+        let software = recognize(&Default::default());
+        let fix = Fix::from_catalog(cause, software);
+        Diagnosis {
+            violation,
+            summary: format!("without faults, {summary}"),
+            count: 0,
+            input: None,
+            timeline,
+            cause,
+            explanation: cause.text().into(),
+            general_cause: None,
+            fix: fix.text,
+            culprit: fix.culprit,
+            software,
+            library: None,
+        }
+    }
+
     pub fn is_skipped_by(&self, skipped: &[Cause]) -> bool {
         skipped.iter().any(|cause| *cause == self.cause || Some(*cause) == self.general_cause)
     }
@@ -99,7 +124,7 @@ struct Explanation {
     /// The evidence that the timeline of the input does not have.
     fact: Option<Fact>,
     /// The store that the fix is about.
-    store: Option<&'static Product>,
+    store: Option<&'static StoreKind>,
 }
 
 impl Explanation {
@@ -156,6 +181,8 @@ enum Detail {
     MarkerOffset,
     /// An instance committed the input after SIGTERM, and had sent nothing for it.
     UnsentAtShutdown,
+    /// The input was already committed when its write failed.
+    AfterEarlyCommit,
     /// An instance that was never paused finished a write after a rebalance.
     WriteAfterRevocation,
     /// An instance keeps fetching from a broker that is no longer the leader.
@@ -287,6 +314,17 @@ pub fn diagnose(
 /// Returns the faults, errors and exits of a history during some time.
 pub fn outline(history: &History, time: Range<Instant>) -> Vec<Fact> {
     timeline::of(history, time, None, None, Vec::new())
+}
+
+/// Returns what happened to one input.
+pub(crate) fn timeline_of(history: &History, input: usize) -> Vec<Fact> {
+    timeline::of(
+        history,
+        Instant::ZERO..Instant::FAR,
+        Some(input),
+        None,
+        calls::of(history, Some(input)),
+    )
 }
 
 fn join<T: Ord + ToString>(items: impl Iterator<Item = T>) -> String {
@@ -516,6 +554,14 @@ impl<'a> Evidence<'a> {
     fn was_interrupted(&self, instance: &str) -> bool {
         let mut events = self.history.events_of(instance, Instant::ZERO);
         self.stopped(instance).is_some() && !events.any(|event| event.kind == EventKind::Restarted)
+    }
+
+    /// Returns whether an instance has neither stopped nor rejoined its group since a failure. It
+    /// would not have fetched the input again even if that had been uncommitted.
+    fn has_ignored_failure(&self, instance: &str, at: Instant) -> bool {
+        let mut events = self.history.events_of(instance, at);
+        !self.was_interrupted(instance)
+            && !events.any(|event| matches!(event.kind, EventKind::Joined | EventKind::Left))
     }
 
     /// Returns when an instance continued after a pause.

@@ -10,8 +10,8 @@ use super::loss::is_retriable;
 use super::step::{InputOrigin, Step};
 use super::{Cause, Evidence, Explanation, explained};
 use crate::claim::Kind;
-use crate::event::Instance;
 use crate::history::{Batch, Submission};
+use crate::instance::Instance;
 use crate::verdict::Delivery;
 
 /// Clients wait about a second at most between two attempts to send a batch.

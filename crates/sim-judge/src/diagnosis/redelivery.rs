@@ -6,9 +6,9 @@ use seedlog::message::Api;
 use seedlog::time::Instant;
 
 use super::{Cause, Evidence, Explanation, explained};
-use crate::event::Instance;
 use crate::fault::Action;
 use crate::history::{Commit, EventKind, Fetch, Record, describe_duration};
+use crate::instance::Instance;
 
 /// Two deliveries of one record that both led to a write.
 #[derive(Clone, Copy)]

@@ -2,8 +2,8 @@
 
 use super::{Cause, Evidence, Explanation, explained};
 use crate::content::{Change, Stability, number};
-use crate::event::Instance;
 use crate::history::{Fetch, Logged, Partition, Trace};
+use crate::instance::Instance;
 
 /// Returns the deliveries of an input from its topic.
 fn deliveries(trace: &Trace) -> impl DoubleEndedIterator<Item = &Fetch> {

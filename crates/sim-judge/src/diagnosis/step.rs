@@ -7,8 +7,8 @@ use seedlog::time::Instant;
 
 use super::Evidence;
 use crate::call::{Access, Call, Operation, Protocol, TableName};
-use crate::event::Instance;
 use crate::history::{Destination, History};
+use crate::instance::Instance;
 use crate::tokens::token;
 use crate::verdict::missing;
 

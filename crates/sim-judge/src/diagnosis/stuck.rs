@@ -10,8 +10,8 @@ use super::blocked::RECENT_FETCH;
 use super::timeline::{self, Fact, FactKind};
 use super::{Cause, Detail, Evidence, Explanation, calls, explained, explained_with};
 use crate::call::Replication;
-use crate::event::Instance;
 use crate::history::{Destination, Event, EventKind, Hang, describe_duration};
+use crate::instance::Instance;
 use crate::pace::keeps_input_idle;
 use crate::tokens::token;
 use crate::verdict::missing;
@@ -149,7 +149,11 @@ impl<'a> Evidence<'a> {
         let history = self.history;
         let mut details = calls::of(history, Some(input));
         let first_fault = self.faults(None).next().map_or(hang.since, |(at, _)| at);
-        details.extend(timeline::errors(history).filter(|error| error.at >= first_fault));
+        details.extend(
+            timeline::errors(history, Some(input))
+                .into_iter()
+                .filter(|error| error.at >= first_fault),
+        );
         let instance = self.awaited_process(hang).and(self.awaited_instance(hang));
         for event in instance.iter().flat_map(|instance| history.events_of(instance, hang.since)) {
             if event.kind == EventKind::Joined {

@@ -8,17 +8,18 @@ use seedlog::error::ErrorCode;
 use seedlog::message::Api;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
-use seedlog_sim_run::delivery::counted;
+use seedlog_catalog::text::counted;
 
 use super::Cause;
 use crate::call::TableName;
 use crate::claim::Kind;
-use crate::content::{Change, field_name};
-use crate::event::Instance;
+use crate::content::Change;
+use crate::fields::field_name;
 use crate::history::{
     Batch, Commit, Destination, Event, EventKind, Fetch, History, Logged, Name, Record, Submission,
     Trace, describe_duration,
 };
+use crate::instance::Instance;
 use crate::tokens::token;
 use crate::verdict::{Problem, SplitKey};
 
@@ -52,10 +53,12 @@ pub struct Fact {
     /// How often it happened, and the time from the first to the last.
     pub times: usize,
     pub span: Duration,
+    /// The lines that replace it if something else happened between them.
+    pub parts: Vec<Fact>,
 }
 
 impl Fact {
-    pub(super) fn new(at: Instant, kind: FactKind, instance: &Instance, text: String) -> Fact {
+    pub(crate) fn new(at: Instant, kind: FactKind, instance: &Instance, text: String) -> Fact {
         let instance = Some(instance.clone());
         Fact {
             at,
@@ -66,11 +69,12 @@ impl Fact {
             is_problem: false,
             times: 1,
             span: Duration::ZERO,
+            parts: Vec::new(),
         }
     }
 
     /// Returns a fact about a topic or the sink alone.
-    pub(super) fn about(
+    pub(crate) fn about(
         at: Instant,
         destination: &Destination,
         text: String,
@@ -86,6 +90,7 @@ impl Fact {
             is_problem,
             times: 1,
             span: Duration::ZERO,
+            parts: Vec::new(),
         }
     }
 
@@ -114,7 +119,7 @@ pub fn of(
         calls.into_iter().partition(|fact| fact.kind == FactKind::Lifecycle);
     let mut facts = [calls, events(history), responses].concat();
     if shows_errors {
-        facts.extend(errors(history));
+        facts.extend(errors(history, None));
     }
     if let Some(input) = input {
         let trace = &history.inputs[input];
@@ -137,19 +142,7 @@ pub fn of(
     }
     facts.retain(|fact| time.contains(&fact.at));
     merge_restarts(history, &time, &mut facts);
-    facts.sort_by_key(|fact| fact.at);
-    let mut counted: Vec<Fact> = Vec::new();
-    let mut positions = BTreeMap::new();
-    for fact in facts {
-        let position = *positions.entry(fact.text.clone()).or_insert(counted.len());
-        match counted.get_mut(position) {
-            Some(earlier) => {
-                earlier.times += 1;
-                earlier.span = fact.at.since(earlier.at);
-            }
-            None => counted.push(fact),
-        }
-    }
+    let mut counted = count_repetitions(in_order(&facts));
     if counted.len() > MAX_FACTS {
         let omitted =
             counted.drain(MAX_FACTS / 2..=counted.len() - MAX_FACTS / 2).collect::<Vec<_>>();
@@ -165,6 +158,47 @@ pub fn of(
     }
     let end = counted.last().map_or(Instant::ZERO, |last| last.at);
     counted.extend(problem.map(|problem| result(history, problem, end)));
+    counted
+}
+
+/// Sorts facts by time, and splits those during which another happened.
+fn in_order(facts: &[Fact]) -> Vec<Fact> {
+    let mut times = Vec::from_iter(facts.iter().map(|fact| fact.at));
+    times.sort_unstable();
+    let mut all = Vec::new();
+    for fact in facts {
+        let next = times.get(times.partition_point(|at| *at <= fact.at));
+        if next.zip(fact.parts.last()).is_some_and(|(next, end)| *next < end.at) {
+            all.extend_from_slice(&fact.parts);
+        } else {
+            all.push(fact.clone());
+        }
+    }
+    all.sort_by_key(|fact| fact.at);
+    all
+}
+
+/// Gives one line to each step of a loop. A step that happened only once ends the loop.
+fn count_repetitions(facts: Vec<Fact>) -> Vec<Fact> {
+    let mut totals: BTreeMap<String, usize> = BTreeMap::new();
+    for fact in &facts {
+        *totals.entry(fact.text.clone()).or_default() += 1;
+    }
+    let mut counted: Vec<Fact> = Vec::new();
+    let mut positions = BTreeMap::new();
+    for fact in facts {
+        if totals[&fact.text] == 1 {
+            positions.clear();
+        }
+        let position = *positions.entry(fact.text.clone()).or_insert(counted.len());
+        match counted.get_mut(position) {
+            Some(earlier) => {
+                earlier.times += 1;
+                earlier.span = fact.at.since(earlier.at);
+            }
+            None => counted.push(fact),
+        }
+    }
     counted
 }
 
@@ -378,9 +412,27 @@ fn is_aborted_by_test(history: &History, batch: &Batch) -> bool {
     history.events_of(&batch.by, batch.at).any(|event| event.kind == abort && event.at < ended)
 }
 
-/// Returns the errors that instances received.
-pub fn errors(history: &History) -> impl Iterator<Item = Fact> {
-    history.events.iter().filter_map(error)
+/// Returns the errors that instances received, other than those that the line of a fault or of a
+/// send for the input already has.
+pub fn errors(history: &History, input: Option<usize>) -> Vec<Fact> {
+    let sends = input.iter().flat_map(|input| history.batches_of(*input));
+    let failed_sends = Vec::from_iter(sends.filter_map(|batch| Some(batch.failure()?.at)));
+    let injected =
+        Vec::from_iter(history.events.iter().filter_map(|event| injected_error(history, event)));
+    let others = history.events.iter().filter(|event| {
+        let is_of_send = matches!(event.kind, EventKind::Error(Api::Produce, _))
+            && failed_sends.contains(&event.at);
+        !is_of_send
+            && !injected.iter().any(|known| known.at == event.at && known.kind == event.kind)
+    });
+    others.filter_map(error).collect()
+}
+
+/// Returns the first response with the error of a fault.
+fn injected_error<'a>(history: &'a History, event: &'a Event) -> Option<&'a Event> {
+    let fault = event.fault()?;
+    let kind = EventKind::Error(fault.request.api()?, fault.parse().ok()?.error()?);
+    history.events_of(&event.instance, event.at).find(|later| later.kind == kind)
 }
 
 fn error(event: &Event) -> Option<Fact> {
@@ -453,12 +505,20 @@ fn send(history: &History, input: usize, batch: &Batch) -> Fact {
         Logged::Absent => "it is not in the log",
     };
     let again = if is_reprocessed(history, input, batch) { " again" } else { "" };
-    let text = format!("{by} sent its output to {to}{again}{detail}, and {response}; {state}");
-    Fact {
+    let sent = format!("{by} sent its output to {to}{again}{detail}");
+    let mut fact = Fact {
         location: Some(to.topic.clone()),
         is_problem: logged != Logged::Readable,
-        ..Fact::new(batch.at, FactKind::Send, by, text)
+        ..Fact::new(batch.at, FactKind::Send, by, format!("{sent}, and {response}; {state}"))
+    };
+    if let Some(reply) = batch.response {
+        let text = format!("{by} {response} for its output to {to}; {state}");
+        fact.parts = vec![
+            Fact { text: sent, is_problem: false, ..fact.clone() },
+            Fact { at: reply.at, text, ..fact.clone() },
+        ];
     }
+    fact
 }
 
 /// Returns the first commit of each group that passed a record, and that of each further instance

@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use seedlog_stores::{Product, product_named};
+use seedlog_catalog::stores::{StoreKind, store_named};
 use serde::{Deserialize, Serialize};
 
 use crate::call::Call;
@@ -30,8 +30,8 @@ impl CallPoint {
         }
     }
 
-    pub fn product(&self) -> Option<&'static Product> {
-        product_named(&self.dependency)
+    pub fn product(&self) -> Option<&'static StoreKind> {
+        store_named(&self.dependency)
     }
 
     /// Leaves out the reads of the same table that take no lock.

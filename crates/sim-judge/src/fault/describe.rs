@@ -3,18 +3,19 @@
 use std::fmt::{self, Display, Formatter};
 
 use seedlog::message::Api;
-use seedlog_sim_live::ClientEffect;
-use seedlog_stores::PRODUCTS;
+use seedlog_catalog::stores::STORES;
 
 use super::action::record_actions;
-use super::{ATTEMPTS, Action, CallPoint, Class, Failure, Fault, Target, When, load, records};
+use super::{
+    ATTEMPTS, Action, CallPoint, Class, Failure, Fault, KafkaFailure, Target, When, load, records,
+};
 
 impl Fault {
     /// Names its call, as in `POST /charges to payments`.
     fn call_name(&self) -> Option<String> {
         let point = self.call.as_ref()?;
         // As in the names of tables, the first product is implied.
-        let product = point.product().filter(|product| *product != PRODUCTS[0]);
+        let product = point.product().filter(|product| *product != STORES[0]);
         let store = product.map(|product| format!(" ({})", product.name)).unwrap_or_default();
         Some(match self.request {
             Target::SqlCommit => format!("COMMIT of {point}{store}"),
@@ -170,10 +171,10 @@ impl Fault {
             | Action::ServerError
             | Action::RetriableError
             | Action::HttpError => match (failure, self.when) {
-                (Some(Failure::Kafka(ClientEffect::FenceProducer)), _) => {
+                (Some(Failure::Kafka(KafkaFailure::FenceProducer)), _) => {
                     format!("{name} was fenced {moment}")
                 }
-                (Some(Failure::Kafka(ClientEffect::ExpireMember)), _) => {
+                (Some(Failure::Kafka(KafkaFailure::ExpireMember)), _) => {
                     format!("{name} was removed from its group {moment}")
                 }
                 (_, When::Before) => format!("{name} got {error} for one {request}"),

@@ -1,20 +1,18 @@
 //! The faults of a trial.
 //!
 //! [`Fault`] is what files store, and `describe` words it. `parse` turns it into the trigger and
-//! the effect of `model`, from which `steps` derives how it is injected.
+//! the effect of `model`.
 
 mod action;
 mod call;
 mod class;
 mod defect;
-mod deploy;
 mod describe;
 pub mod load;
 mod model;
 mod parse;
 pub mod records;
 mod state;
-mod steps;
 
 use std::time::Duration;
 
@@ -25,14 +23,14 @@ pub use self::action::Action;
 pub use self::call::CallPoint;
 pub use self::class::Class;
 pub use self::defect::{Defect, MAX_PADDED_BYTES};
-pub use self::deploy::{BrokerStep, DEPLOY_GRACE, DeployStep};
 pub use self::describe::describe_all;
 pub use self::load::Workload;
-pub use self::model::{CallKind, Effect, Extent, Failure, ParsedFault, Trigger};
+pub use self::model::{
+    CallKind, Effect, Extent, Failure, KafkaFailure, OVERTAKEN_ERROR, ParsedFault, Trigger,
+};
 pub use self::parse::InvalidFault;
 pub use self::records::RecordFault;
 pub use self::state::{InputState, Written};
-pub use self::steps::{Context, Signal, Step};
 
 /// The requests that move records or offsets, the most promising first.
 pub const DATA_APIS: [Api; 5] =
@@ -62,6 +60,9 @@ const FAILOVER_SECONDS: u64 = 3;
 const HOLD_SECONDS: u64 = 6;
 /// Longer than the longest usual timeouts, such as the ten minutes of `connections.max.idle.ms`.
 const LONG_SECONDS: u64 = 660;
+
+/// The time between SIGTERM and SIGKILL in a deploy, which is the default of Kubernetes.
+pub const DEPLOY_GRACE: Duration = Duration::from_secs(30);
 
 /// Replay files store this, so fields and variants can only be added.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use seedlog::error::ErrorCode;
 use seedlog::message::Api;
-use seedlog_sim_live::ClientEffect;
 
 use super::{CallPoint, InputState, RecordFault, When, Workload};
 use crate::call::{Call, CallError, ErrorKind};
@@ -79,7 +79,7 @@ pub enum Effect {
 /// How a request or a call fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
-    Kafka(ClientEffect),
+    Kafka(KafkaFailure),
     RegistryUnavailable,
     /// The connection of a call closes.
     Disconnect,
@@ -196,5 +196,29 @@ impl ParsedFault {
                 CallKind::Statement => call.can_fail_with(error),
                 CallKind::Http | CallKind::Tcp => call.has_failure_response,
             })
+    }
+}
+
+/// What a broker does with a request instead of the usual.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KafkaFailure {
+    Error(ErrorCode),
+    Close,
+    FenceProducer,
+    ExpireMember,
+    Rebalance,
+    MoveLeader,
+    MoveCoordinator,
+}
+
+pub const OVERTAKEN_ERROR: ErrorCode = ErrorCode::NotEnoughReplicas;
+
+impl ParsedFault {
+    /// Returns the Kafka error that the application must receive for the fault to have its effect.
+    pub fn error(&self) -> Option<ErrorCode> {
+        if let Some(Failure::Kafka(KafkaFailure::Error(error))) = self.effect.failure() {
+            return Some(error);
+        }
+        (self.effect == Effect::Overtake).then_some(OVERTAKEN_ERROR)
     }
 }

@@ -4,14 +4,13 @@ use std::time::Duration;
 
 use seedlog::error::ErrorCode;
 use seedlog::message::Api;
-use seedlog_sim_live::ClientEffect;
-use seedlog_stores::product_named;
+use seedlog_catalog::stores::store_named;
 
 use super::Action::{self, *};
 use super::action::record_actions;
 use super::{
-    ATTEMPTS, CallKind, Effect, Extent, Failure, Fault, ParsedFault, RecordFault, Target, Trigger,
-    When, Workload,
+    ATTEMPTS, CallKind, Effect, Extent, Failure, Fault, KafkaFailure, ParsedFault, RecordFault,
+    Target, Trigger, When, Workload,
 };
 use crate::call::ErrorKind;
 
@@ -101,7 +100,7 @@ impl Fault {
             Err(InvalidFault::Seconds)
         } else if self.state.is_some() && self.action != Kill {
             Err(InvalidFault::State)
-        } else if self.store.as_deref().and_then(product_named).is_some()
+        } else if self.store.as_deref().and_then(store_named).is_some()
             != (self.action == DatabaseCrash)
         {
             Err(InvalidFault::Store)
@@ -311,8 +310,8 @@ const fn is_read(api: Api) -> bool {
 }
 
 /// Returns how the cluster fails a request before it takes effect.
-fn failure_before(action: Action, api: Api) -> Option<ClientEffect> {
-    use ClientEffect::Error;
+fn failure_before(action: Action, api: Api) -> Option<KafkaFailure> {
+    use KafkaFailure::Error;
     let is_for_leader =
         matches!(api, Api::Produce | Api::Fetch | Api::ListOffsets | Api::OffsetForLeaderEpoch);
     let is_commit = matches!(api, Api::OffsetCommit | Api::TxnOffsetCommit);
@@ -330,26 +329,26 @@ fn failure_before(action: Action, api: Api) -> Option<ClientEffect> {
         }
         (FatalError, Api::Produce | Api::Fetch) => Error(ErrorCode::TopicAuthorizationFailed),
         (FatalError, Api::EndTxn | Api::AddOffsetsToTxn) | (Fence, Api::TxnOffsetCommit) => {
-            ClientEffect::FenceProducer
+            KafkaFailure::FenceProducer
         }
-        (FatalError, Api::Heartbeat | Api::ConsumerGroupHeartbeat) => ClientEffect::ExpireMember,
-        (FatalError, _) if is_commit => ClientEffect::ExpireMember,
-        (Rebalance, _) if is_commit => ClientEffect::Rebalance,
-        (Failover, _) if is_for_leader => ClientEffect::MoveLeader,
+        (FatalError, Api::Heartbeat | Api::ConsumerGroupHeartbeat) => KafkaFailure::ExpireMember,
+        (FatalError, _) if is_commit => KafkaFailure::ExpireMember,
+        (Rebalance, _) if is_commit => KafkaFailure::Rebalance,
+        (Failover, _) if is_for_leader => KafkaFailure::MoveLeader,
         (Failover, _) if !is_lookup(api) && api != Api::InitProducerId => {
-            ClientEffect::MoveCoordinator
+            KafkaFailure::MoveCoordinator
         }
         _ => return None,
     })
 }
 
 /// Returns how the cluster fails a request that has taken effect.
-const fn failure_after(action: Action, api: Api) -> Option<ClientEffect> {
+const fn failure_after(action: Action, api: Api) -> Option<KafkaFailure> {
     Some(match (action, api) {
-        (LoseResponse, _) => ClientEffect::Close,
-        (RetriableError, Api::Produce) => ClientEffect::Error(ErrorCode::RequestTimedOut),
+        (LoseResponse, _) => KafkaFailure::Close,
+        (RetriableError, Api::Produce) => KafkaFailure::Error(ErrorCode::RequestTimedOut),
         (RetriableError, Api::OffsetCommit | Api::TxnOffsetCommit | Api::EndTxn) => {
-            ClientEffect::Error(ErrorCode::NotCoordinator)
+            KafkaFailure::Error(ErrorCode::NotCoordinator)
         }
         _ => return None,
     })

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Action, Defect, Fault, InvalidFault, Step};
+use super::{Action, Defect, Fault, InvalidFault};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordFault {
@@ -40,10 +40,6 @@ impl RecordFault {
             Action::RepeatedInput => RecordFault::RepeatedInput,
             other => unreachable!("{other:?} does not change records"),
         })
-    }
-
-    pub(super) fn steps(self) -> Vec<Step> {
-        vec![Step::Records(self)]
     }
 
     /// Returns whether it is possible only if the inputs are records in a topic.

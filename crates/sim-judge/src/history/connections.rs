@@ -1,8 +1,8 @@
-//! The connections that isolated commands have tried, and where each led.
+//! The connections that commands have tried apart from those to placeholders.
 
 use std::fmt::{self, Display, Formatter};
 
-use seedlog_stores::Product;
+use serde::{Deserialize, Serialize};
 
 use super::{History, Name};
 
@@ -10,7 +10,7 @@ use super::{History, Name};
 const MAX_ATTEMPTS_PER_OUTCOME: usize = 32;
 
 /// An address as the application knows it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[non_exhaustive]
 pub struct HostPort {
     /// A name in lower case, or an IP address. All loopback addresses are `localhost`.
@@ -69,42 +69,8 @@ impl Display for HostPort {
     }
 }
 
-/// What a client expects, as its first bytes or the port show.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ServerKind {
-    Kafka,
-    Registry,
-    Store(&'static Product),
-    Http,
-    Tls,
-    /// A protocol that the test cannot serve, such as AMQP.
-    Other(&'static str),
-    Unknown,
-}
-
-impl ServerKind {
-    pub const OTLP: ServerKind = ServerKind::Other("OTLP");
-    pub const UDP: ServerKind = ServerKind::Other("UDP");
-    pub const UNIX_SOCKET: ServerKind = ServerKind::Other("Unix socket");
-    pub const SRV_LOOKUP: ServerKind = ServerKind::Other("DNS SRV lookup");
-
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            ServerKind::Kafka => "Kafka",
-            ServerKind::Registry => "Schema Registry",
-            ServerKind::Store(product) => product.name,
-            ServerKind::Http => "HTTP",
-            ServerKind::Tls => "TLS",
-            ServerKind::Other(name) => name,
-            ServerKind::Unknown => "unknown protocol",
-        }
-    }
-}
-
 /// A server of a trial.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[non_exhaustive]
 pub enum TrialServer {
     Kafka,
@@ -114,12 +80,12 @@ pub enum TrialServer {
     Process(String),
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[non_exhaustive]
 pub enum ConnectionOutcome {
     Forwarded(TrialServer),
     /// It was refused, and has a purpose that is no output, such as `telemetry`.
-    Exempt(&'static str),
+    Exempt(#[serde(deserialize_with = "static_text")] StaticText),
     /// It was refused, and `--host` says to ignore it.
     Waived,
     /// It was refused, and the outputs may depend on it.
@@ -141,7 +107,7 @@ impl Display for ConnectionOutcome {
 }
 
 /// The first line of an HTTP request, without its query.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[non_exhaustive]
 pub struct RequestLine {
     pub method: String,
@@ -155,85 +121,84 @@ impl RequestLine {
     }
 }
 
+/// Serde would try to borrow a field that is written as a reference.
+type StaticText = &'static str;
+
+/// Leaks the text, which is bounded because a trial has few connections.
+fn static_text<'de, D: serde::Deserializer<'de>>(from: D) -> Result<StaticText, D::Error> {
+    Ok(String::deserialize(from)?.leak())
+}
+
 /// The connections of one process to one address that had the same outcome.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ConnectionAttempt {
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Connection {
     /// `None` for `--reset`, `--check` and `--send-command`.
     pub process: Option<String>,
     pub to: HostPort,
-    pub kind: ServerKind,
+    /// The protocol, such as `HTTP`.
+    #[serde(deserialize_with = "static_text")]
+    pub kind: StaticText,
     pub request: Option<RequestLine>,
     pub outcome: ConnectionOutcome,
+    pub is_isolated: bool,
+    /// The options that would give it a server of the test.
+    pub next_step: String,
 }
 
-impl ConnectionAttempt {
-    /// Returns an attempt without a process or a request.
-    #[must_use]
-    pub const fn new(to: HostPort, kind: ServerKind, outcome: ConnectionOutcome) -> Self {
-        ConnectionAttempt { process: None, to, kind, request: None, outcome }
-    }
-
+impl Connection {
     /// Returns whether it keeps the test from having a verdict.
-    #[must_use]
     pub fn is_obstacle(&self) -> bool {
         self.outcome == ConnectionOutcome::Refused
     }
 
-    /// Adds it to a list, unless that has one with the same process, address and outcome.
-    #[doc(hidden)]
-    pub fn add_to(&self, all: &mut Vec<ConnectionAttempt>) {
+    /// Returns whether a list has room for it, and none with its process, address and outcome.
+    pub fn is_new_in(&self, all: &[Connection]) -> bool {
         let mut alike = all.iter().filter(|known| known.outcome == self.outcome);
-        if alike.clone().count() < MAX_ATTEMPTS_PER_OUTCOME
+        alike.clone().count() < MAX_ATTEMPTS_PER_OUTCOME
             && !alike.any(|known| known.process == self.process && known.to == self.to)
-        {
+    }
+
+    pub fn add_to(&self, all: &mut Vec<Connection>) {
+        if self.is_new_in(all) {
             all.push(self.clone());
         }
     }
 
-    /// Returns the option that accepts its refusal.
-    #[must_use]
     pub fn waiver(&self) -> String {
-        format!("--host {}=ignore", self.to)
-    }
-
-    /// Returns a name for a stub or a proxy of its server.
-    #[must_use]
-    pub fn service_name(&self) -> String {
-        let mut labels = self.to.host.split('.').filter(|label| !["api", "www"].contains(label));
-        let is_name = |label: &&str| label.starts_with(char::is_alphabetic) && !label.contains(':');
-        match labels.next().filter(is_name) {
-            Some(label) if !self.to.is_local() => label.into(),
-            Some(_) | None => format!("api-{}", self.to.port),
+        if self.is_isolated {
+            format!("--host {}=ignore", self.to)
+        } else {
+            format!("--ignore-call {}", self.to)
         }
     }
 
-    /// Says which options would give it a server.
-    #[must_use]
-    pub fn next_step(&self) -> String {
-        let name = self.service_name();
-        let to = &self.to;
-        match self.kind {
-            kind if kind == ServerKind::UDP || to.port == 0 => {
-                "configure a host and a TCP port instead".into()
-            }
-            ServerKind::Kafka => format!("pass --host {to}=kafka"),
-            ServerKind::Registry => format!("pass --host {to}=registry"),
-            ServerKind::Store(product) => format!("pass --{}", product.option),
-            ServerKind::Http | ServerKind::Tls => {
-                format!("for an HTTP stub, pass --http {name} --host {to}={name}")
-            }
-            ServerKind::Other(_) | ServerKind::Unknown => format!(
-                "start such a server, and pass --tcp {name}=localhost:PORT --host {to}={name}"
-            ),
+    /// Says that it was refused.
+    pub fn refusal(&self) -> String {
+        let process = self.process.as_deref().unwrap_or("--reset, --check or --send-command");
+        if self.is_isolated {
+            return format!("{process} tried {self}, which --isolate refused");
         }
+        format!(
+            "{process} tried to connect to the undeclared server {}, which the test refused",
+            self.to
+        )
+    }
+
+    /// Names the options that resolve its refusal.
+    pub fn advice(&self) -> String {
+        let case = if self.is_isolated {
+            "if it gets no output"
+        } else {
+            "to let thousands of unjudged requests reach it"
+        };
+        format!("{}; {case}, pass {}", self.next_step, self.waiver())
     }
 }
 
 /// Prints a text such as `payments:8080 (HTTP POST /charges)`.
-impl Display for ConnectionAttempt {
+impl Display for Connection {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({}", self.to, self.kind.name())?;
+        write!(f, "{} ({}", self.to, self.kind)?;
         if let Some(RequestLine { method, path }) = &self.request {
             write!(f, " {method} {path}")?;
         }
@@ -244,6 +209,6 @@ impl Display for ConnectionAttempt {
 impl History {
     /// Returns whether the test itself may have kept the application from writing an output.
     pub fn has_refused_connection(&self) -> bool {
-        self.connections.iter().any(ConnectionAttempt::is_obstacle)
+        self.connections.iter().any(Connection::is_obstacle)
     }
 }

@@ -1,7 +1,9 @@
 //! What the log of an application shows while it runs.
 
+use serde::{Deserialize, Serialize};
+
 /// The errors that a running application has printed so far.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
 pub struct ErrorCounts {
     pub rejected_inputs: usize,
     pub unreachable_brokers: usize,

@@ -3,12 +3,13 @@
 use std::ops::Range;
 
 use seedlog::time::Instant;
+use serde::{Deserialize, Serialize};
 
 use super::{CommitIndex, History, Partition};
 use crate::fault::Class;
 
 /// Only an aborted one is in a trace.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct ExtraRecord {
     /// No instance has received it earlier.
     pub at: Instant,
@@ -18,7 +19,7 @@ pub struct ExtraRecord {
     pub kind: ExtraKind,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub enum ExtraKind {
     /// It is malformed, empty, null or very large. Whatever is written for it is not judged.
     Bad,

@@ -5,12 +5,13 @@ use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
 
 use seedlog::time::Instant;
+use serde::{Deserialize, Serialize};
 
 use super::{Client, Partition};
-use crate::event::Instance;
+use crate::instance::Instance;
 
 /// The state of a trial after the whole wait for some inputs, and before the test's restart.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Hang {
     /// The last progress. All faults had ended by then.
     pub since: Instant,
@@ -24,7 +25,7 @@ pub struct Hang {
 }
 
 /// Why a trial could neither show nor rule out a violation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub enum Doubt {
     /// Inputs waited for this long.
     RealClock(Duration),

@@ -7,13 +7,18 @@ mod connections;
 mod errors;
 mod extra;
 mod hang;
+pub mod lineage;
+mod log;
+mod observed;
 mod outputs;
 mod replication;
+mod system;
 mod topics;
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
+use std::ops::{Deref, DerefMut, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,26 +27,26 @@ use seedlog::ids::TopicName;
 use seedlog::message::Api;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
+use serde::{Deserialize, Serialize};
 
 pub use self::commits::CommitIndex;
-pub use self::connections::{
-    ConnectionAttempt, ConnectionOutcome, HostPort, RequestLine, ServerKind, TrialServer,
-};
+pub use self::connections::{Connection, ConnectionOutcome, HostPort, RequestLine, TrialServer};
 pub use self::errors::ErrorCounts;
 pub use self::extra::{ExtraKind, ExtraRecord};
 pub use self::hang::{Doubt, Hang, describe_duration};
+pub use self::log::{InvalidLog, Journal, Observation, ObservationLog};
+pub use self::observed::{Control, Observed};
+pub use self::system::{Check, DirectServer, WrittenFile};
 pub use self::topics::{TopicRequests, TopicTraffic, Turn};
 use crate::call::{Access, Call, Operation, TableName};
-use crate::clock::{ClockKind, Schedule};
-use crate::event::Instance;
 pub use crate::event::{Event, EventKind};
-use crate::lineage::Lineage;
+pub use crate::fields::{Field, Fields};
+use crate::history::lineage::Lineage;
+use crate::instance::Instance;
+pub use crate::instance::Name;
 use crate::tokens::token;
 
-/// The name of a group, a table, a dependency or a transactional ID.
-pub type Name = Arc<str>;
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]
 pub struct Partition {
     pub topic: TopicName,
     pub index: i32,
@@ -54,7 +59,7 @@ impl Display for Partition {
 }
 
 /// Where outputs go.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub enum Destination {
     Topic(TopicName),
     Table(Name),
@@ -139,7 +144,7 @@ pub struct Rows {
     pub revision: usize,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub struct Row {
     pub inputs: Vec<usize>,
     /// The input of each further occurrence of a token in one value.
@@ -149,7 +154,7 @@ pub struct Row {
     pub expiry: Option<Duration>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Table {
     /// The paths of the primary key, and of the columns whose values come from a sequence.
     pub key: BTreeSet<String>,
@@ -161,7 +166,7 @@ pub struct Table {
 pub type Tables = BTreeMap<Name, Arc<Table>>;
 
 /// What is known about the stores of a trial, besides their current rows.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct DatabaseFacts {
     /// The changed tables before the first input, if they could be read.
     pub tables_at_start: Option<Tables>,
@@ -176,7 +181,7 @@ pub struct DatabaseFacts {
 }
 
 /// The result of sending an input from outside Kafka.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub enum Submission {
     Pending,
     /// It must arrive. `by` is the instance that responded.
@@ -194,29 +199,6 @@ pub enum Submission {
     },
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Field {
-    /// The time at which its record was written.
-    Clock,
-    Value {
-        text: String,
-        is_round_time: bool,
-    },
-}
-
-impl Field {
-    pub fn text(&self) -> Option<&str> {
-        if let Field::Value { text, .. } = self { Some(text) } else { None }
-    }
-
-    pub fn is_null(&self) -> bool {
-        self.text() == Some("null")
-    }
-}
-
-/// The fields of an output by their paths, such as `key`, `value.items[0].price` or `headers.id`.
-pub type Fields = BTreeMap<String, Field>;
-
 /// A record without a token in an output topic, such as a new total for its key.
 #[derive(Clone, Debug)]
 pub struct Update {
@@ -225,7 +207,7 @@ pub struct Update {
     pub fields: Arc<Fields>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Record {
     pub at: Instant,
     pub partition: Partition,
@@ -239,7 +221,7 @@ pub struct Record {
 }
 
 /// The delivery of a record to an instance.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Fetch {
     pub at: Instant,
     pub by: Instance,
@@ -247,7 +229,7 @@ pub struct Fetch {
 }
 
 /// An attempt to write records to one partition.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Batch {
     pub at: Instant,
     pub by: Instance,
@@ -268,7 +250,7 @@ pub struct Batch {
     pub response: Option<Reply>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Deserialize, Serialize)]
 pub struct Sequence {
     pub producer: i64,
     pub epoch: i16,
@@ -276,7 +258,7 @@ pub struct Sequence {
 }
 
 /// A response that the application received.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Reply {
     pub at: Instant,
     pub error: ErrorCode,
@@ -295,7 +277,7 @@ impl Batch {
 }
 
 /// What a partition's log has of a batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub enum Logged {
     Readable,
     Aborted,
@@ -303,7 +285,7 @@ pub enum Logged {
 }
 
 /// An offset commit that took effect.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Commit {
     /// When the application sent it.
     pub at: Instant,
@@ -330,7 +312,7 @@ pub struct Committed<'a> {
 }
 
 /// A request that ended a transaction.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct TransactionEnd {
     /// When the application sent it.
     pub at: Instant,
@@ -341,19 +323,8 @@ pub struct TransactionEnd {
     pub is_acknowledged: bool,
 }
 
-/// One run of the check command.
-#[derive(Clone, Debug)]
-pub struct Check {
-    pub started: Instant,
-    pub ended: Instant,
-    /// The number of inputs that had been written.
-    pub inputs: usize,
-    /// How it failed, with its last line.
-    pub failure: Option<String>,
-}
-
 /// A kind of request of a process. Only Produce and Fetch have a topic.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub struct RequestKind {
     pub process: String,
     pub api: Api,
@@ -361,7 +332,7 @@ pub struct RequestKind {
 }
 
 /// A process that commits offsets of a topic, and its group.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub struct Reader {
     pub process: String,
     pub topic: TopicName,
@@ -369,7 +340,7 @@ pub struct Reader {
 }
 
 /// The first fetch of an instance from a partition.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub struct Start {
     pub at: Instant,
     pub offset: i64,
@@ -378,7 +349,7 @@ pub struct Start {
 }
 
 /// What an instance has sent to the cluster.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Client {
     pub connected: Instant,
     /// Whether it has fetched, or has got its assignment.
@@ -395,13 +366,15 @@ pub struct Client {
     pub fetch_max_bytes: u32,
     pub partition_max_bytes: u32,
     pub reads_committed: bool,
+    /// When each of its members was active, by group and member ID.
+    pub members: BTreeMap<Name, BTreeMap<Name, Range<Instant>>>,
     pub session_timeout: Option<Duration>,
     pub max_poll_interval: Option<Duration>,
     pub transaction_timeouts: BTreeMap<Name, Duration>,
 }
 
 /// What the traffic and the output of a process say about its software.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Signature {
     /// The version of each library that named itself in ApiVersions.
     pub libraries: BTreeMap<String, String>,
@@ -425,7 +398,7 @@ impl Signature {
 }
 
 /// The readable part of a partition.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Log {
     /// The offset after the last readable record.
     pub end: i64,
@@ -434,82 +407,40 @@ pub struct Log {
 }
 
 /// The process that takes inputs on a port.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct ServerRole {
     pub process: String,
     /// Whether it ignores `{http-port}`.
     pub chooses_port: bool,
 }
 
+/// The observations of a trial, and the views that [`History::observe`] derives from them.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    pub clock: ClockKind,
-    pub schedule: Schedule,
-    /// The real time of the first pass in which little or nothing was skipped, without faults.
-    pub unskipped: Duration,
-    /// Whether the application uses a server that keeps the real time.
-    pub has_outside_server: bool,
-    /// What isolated commands have tried to reach, apart from the addresses of placeholders.
-    pub connections: Vec<ConnectionAttempt>,
-    /// When the first of those was refused that may have been for an output.
-    pub refused_at: Option<Instant>,
-    pub traffic: TopicTraffic,
-    /// Known only in a run without faults.
-    pub logged_errors: ErrorCounts,
-    pub hang: Option<Hang>,
-    /// It is about the last round, and keeps the test from holding.
-    pub doubt: Option<Doubt>,
+    pub observed: Observed,
+    /// It is kept only if the trial is recorded.
+    pub journal: Option<Journal>,
     pub inputs: Vec<Trace>,
-    pub extra_records: Vec<ExtraRecord>,
-    /// When the test added each partition to an existing topic.
-    pub added_partitions: BTreeMap<Partition, Instant>,
-    pub round_starts: Vec<Instant>,
-    /// The first input of each later pass, in a run without faults.
-    pub passes: Vec<usize>,
-    /// Whether the inputs are a fixed sequence of two passes.
-    pub is_fixed: bool,
-    /// The number of inputs that the application had when it was last restarted without a fault.
-    pub restarted_after: usize,
     pub updates: Vec<Update>,
     pub calls: Vec<Call>,
     pub tables: Tables,
     /// Only a run without faults has these.
     pub tables_after_first_pass: Tables,
-    pub database: DatabaseFacts,
     pub lineage: Lineage,
-    /// Whether any record is not replicated yet, or is in an open transaction.
-    pub has_unreadable_records: bool,
-    pub preloaded: BTreeSet<TopicName>,
-    pub server: Option<ServerRole>,
-    pub registry_requests: u64,
-    pub batches: Vec<Batch>,
-    /// For each batch ID, its copies in the log by their first offsets.
-    pub logged: BTreeMap<u64, BTreeMap<i64, Logged>>,
-    pub commits: Vec<Commit>,
-    pub transaction_ends: Vec<TransactionEnd>,
-    pub events: Vec<Event>,
-    pub checks: Vec<Check>,
-    /// When each kind of request was last sent.
-    pub requests: BTreeMap<RequestKind, Instant>,
-    /// The committed offset of each reader in each partition, by the partition's index.
-    pub offsets: BTreeMap<Reader, BTreeMap<i32, i64>>,
-    /// The groups that keep their names from one start to the next. `None` means all.
-    pub stable_groups: Option<BTreeSet<Name>>,
-    /// The topics that any member has subscribed to.
-    pub subscriptions: BTreeSet<TopicName>,
-    /// The topics that the application has looked up while they did not exist.
-    pub absent_topics: BTreeSet<TopicName>,
-    /// The stopped instances whose sessions have not timed out, with the simulated clock.
-    pub stopped_members: Vec<Instance>,
-    pub clients: BTreeMap<Instance, Client>,
-    pub signatures: BTreeMap<String, Signature>,
-    pub logs: BTreeMap<Partition, Log>,
-    /// The inputs with a record that is not replicated yet, or is in an open transaction.
-    pub unreadable: BTreeSet<usize>,
-    /// When a record or an offset last moved.
-    pub active: Instant,
-    /// When an instance last started, or took a step to join its group.
-    pub joined: Instant,
+}
+
+impl Deref for History {
+    type Target = Observed;
+
+    fn deref(&self) -> &Observed {
+        &self.observed
+    }
+}
+
+impl DerefMut for History {
+    fn deref_mut(&mut self) -> &mut Observed {
+        &mut self.observed
+    }
 }
 
 impl Trace {

@@ -7,8 +7,8 @@ use seedlog::time::Instant;
 
 use super::{Destination, Field, History, Name, Record, Row, Rows, Table, Tables};
 use crate::call::{Access, Call, Protocol};
-use crate::content::is_status;
-use crate::lineage::{Item, Side, Unattributed};
+use crate::fields::is_status;
+use crate::history::lineage::{Item, Side, Unattributed};
 
 /// Returns the statuses and the NULL values of some rows. A change of those is progress, whereas a
 /// timer may change other columns forever.
@@ -153,7 +153,7 @@ impl History {
             let trace = &mut self.inputs[*input];
             // An application may poll the same rows forever.
             if trace.calls.is_empty() || !call.inputs.is_empty() || call.is_change() {
-                self.active = self.active.max(now);
+                self.observed.active = self.observed.active.max(now);
             }
             trace.calls.insert(index);
         }

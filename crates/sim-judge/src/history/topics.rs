@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog::ids::TopicName;
 use seedlog::time::Instant;
+use serde::{Deserialize, Serialize};
 
 use super::{Fields, Name};
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
 pub struct TopicRequests {
     /// Whether a group has fetched or committed offsets of the topic.
     pub has_group: bool,
@@ -17,13 +18,13 @@ pub struct TopicRequests {
 }
 
 /// The time from which a run for discovery has sent inputs to one topic.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Turn {
     pub topic: TopicName,
     pub at: Instant,
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct TopicTraffic {
     /// The topics that any request has named.
     pub topics: BTreeMap<TopicName, TopicRequests>,

@@ -1,12 +1,13 @@
 //! The reasons for which a write is unknown, each with the options that resolve it.
 
+use std::fmt::{self, Display, Formatter};
 use std::net::SocketAddr;
 
-use seedlog_sim_run::run::shell_word;
-use seedlog_stores::PRODUCTS;
+use seedlog_catalog::stores::STORES;
+use seedlog_catalog::text::{counted, shell_word};
 
-use super::{ExtraWrites, Subject};
 use crate::history::Destination;
+use crate::scope::Subject;
 
 /// Why a write cannot be judged.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +46,7 @@ pub enum Gap {
     Foreign,
     NoCheck,
     NoProxy,
+    UnreadFile,
     UnknownProtocol,
     NoJudgedOutput,
 }
@@ -126,6 +128,9 @@ impl Gap {
             Gap::NoCheck => "gets writes that nothing reads back; to judge them, pass --check \
                 with a command that prints its content"
                 .into(),
+            Gap::UnreadFile => "has tokens, and the test does not judge files; to judge it, pass \
+                --check with a command that prints its tokens"
+                .into(),
             Gap::NoProxy => format!(
                 "gets requests that pass no proxy, and may have kept data from the test; to judge \
                  them, connect through a placeholder of {}, --http or --tcp",
@@ -146,12 +151,11 @@ impl Gap {
 fn store_options(subject: &Subject) -> String {
     if let Subject::Store(name) = subject
         && let Ok(address) = name.parse::<SocketAddr>()
-        && let Some(product) =
-            PRODUCTS.iter().find(|product| product.default_port == address.port())
+        && let Some(product) = STORES.iter().find(|product| product.default_port == address.port())
     {
         return product.usage.into();
     }
-    Vec::from_iter(PRODUCTS.iter().map(|product| format!("--{}", product.option))).join(", ")
+    Vec::from_iter(STORES.iter().map(|product| format!("--{}", product.option))).join(", ")
 }
 
 fn advice_without_tokens(subject: &Subject) -> String {
@@ -165,8 +169,33 @@ fn advice_without_tokens(subject: &Subject) -> String {
         }
         Subject::Output(Destination::Route(_) | Destination::Sink)
         | Subject::Store(_)
+        | Subject::File(_)
         | Subject::Process(_) => "put {token} in a field that is sent, or in the body of the \
             [[test.route]] that returns its ID; for a lookup, set effect = \"read\" there"
             .into(),
+    }
+}
+
+/// The writes without an input that one destination got in one trial.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ExtraWrites {
+    /// The number of batches or calls. It is 0 if only the rows show them.
+    pub count: usize,
+    /// The faults in the round of the first.
+    pub faults: String,
+    pub example: Option<String>,
+}
+
+impl Display for ExtraWrites {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let writes = match self.count.try_into() {
+            Ok(count @ 1..) => counted(count, "write"),
+            Ok(0) | Err(_) => "writes".into(),
+        };
+        write!(f, "{writes} without an input")?;
+        if let Some(example) = &self.example {
+            write!(f, " (such as {example})")?;
+        }
+        write!(f, " after {}", self.faults)
     }
 }

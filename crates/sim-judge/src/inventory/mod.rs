@@ -1,44 +1,16 @@
 //! Lists everything that the application writes, and how each is accounted for.
 //!
-//! A write is unknown unless a rule in `survey`, `tables` or `totals` recognizes it, or an option
-//! in `scope` waives it. Any unknown write keeps a test from holding. The report prints the list.
+//! A write is unknown unless the `survey` recognizes it, or an option of the `scope` waives it. Any
+//! unknown write keeps a test from holding. The report prints the list.
 
-pub mod bookkeeping;
-mod extra;
 mod gap;
-mod scope;
-mod survey;
-mod tables;
-mod totals;
 
 use std::collections::BTreeMap;
-use std::fmt::{self, Display, Formatter};
 use std::net::SocketAddr;
 
-use self::extra::ExtraWrites;
-pub use self::gap::Gap;
-pub use self::scope::{Ignored, Scope};
-pub use self::survey::{CountedDestinations, find_outputs};
-use crate::history::{ConnectionAttempt, Destination, Name};
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Subject {
-    Output(Destination),
-    /// A server of `--tcp`, or the address of one without a proxy.
-    Store(Name),
-    Process(String),
-}
-
-impl Display for Subject {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Subject::Output(Destination::Topic(topic)) => write!(f, "topic {topic}"),
-            Subject::Output(destination) => destination.fmt(f),
-            Subject::Store(name) => write!(f, "server {name}"),
-            Subject::Process(name) => write!(f, "process {name}"),
-        }
-    }
-}
+pub use self::gap::{ExtraWrites, Gap};
+use crate::history::Connection;
+use crate::scope::{Scope, Subject};
 
 /// How the claims apply to a write.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,11 +59,11 @@ pub enum Status {
 pub struct Inventory {
     pub entries: BTreeMap<Subject, Status>,
     /// What isolated commands have tried to reach. A refused connection may be a write.
-    pub connections: Vec<ConnectionAttempt>,
+    pub connections: Vec<Connection>,
 }
 
 impl Inventory {
-    fn add(&mut self, subject: Subject, status: Status) {
+    pub(crate) fn add(&mut self, subject: Subject, status: Status) {
         if self.entries.get(&subject).is_none_or(|known| *known < status) {
             self.entries.insert(subject, status);
         }
@@ -122,17 +94,8 @@ impl Inventory {
         let writes =
             unknown.map(|(subject, status)| format!("{subject} {}", status.describe(subject)));
         let refused = self.connections.iter().filter(|attempt| attempt.is_obstacle());
-        refused.map(describe_refusal).chain(writes)
+        refused.map(|attempt| format!("{}; {}", attempt.refusal(), attempt.advice())).chain(writes)
     }
-}
-
-fn describe_refusal(attempt: &ConnectionAttempt) -> String {
-    format!(
-        "{} tried {attempt}, which --isolate refused; {}; if it gets no output, pass {}",
-        attempt.process.as_deref().unwrap_or("--reset, --check or --send-command"),
-        attempt.next_step(),
-        attempt.waiver()
-    )
 }
 
 impl Status {

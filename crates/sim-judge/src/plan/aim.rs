@@ -7,9 +7,9 @@ use seedlog::time::Instant;
 
 use crate::baseline::Baseline;
 use crate::call::Operation;
-use crate::event::Instance;
 use crate::fault::{Action, InputState, ParsedFault, Trigger, Written};
 use crate::history::{EventKind, History, Logged};
+use crate::instance::Instance;
 
 /// The most requests that a kill lets pass. A fix may have made its state impossible.
 const MAX_PASSED_WRITES: usize = 8;

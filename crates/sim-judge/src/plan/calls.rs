@@ -13,7 +13,7 @@ use crate::fault::Action::{self, *};
 use crate::fault::When::{self, After};
 use crate::fault::{ATTEMPTS, CallPoint, Fault, Target};
 use crate::history::Destination;
-use crate::inventory::bookkeeping;
+use crate::rules::Rule;
 
 /// The most calls of one kind for one input that get faults.
 const MAX_OCCURRENCE: usize = 4;
@@ -36,11 +36,11 @@ impl<'a> CallGroup<'a> {
         let operation = &self.calls[0].operation;
         let is_known = match operation.protocol {
             Protocol::Store => {
-                bookkeeping::is_table(&operation.object)
+                Rule::FrameworkTable.matches(&operation.object)
                     || baseline.scope.waives_output(&Destination::Table(operation.object.clone()))
             }
             Protocol::Http => {
-                bookkeeping::is_call(self.calls[0])
+                self.calls[0].is_bookkeeping()
                     || baseline.scope.waives_output(&Destination::Route(operation.clone()))
             }
             Protocol::Tcp => false,

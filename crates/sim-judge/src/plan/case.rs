@@ -6,6 +6,7 @@ use std::time::Duration;
 use rustc_hash::FxBuildHasher;
 use seedlog::message::Api;
 use seedlog::rng::Rng;
+use serde::{Deserialize, Serialize};
 
 use super::traffic::lookup_timeout;
 use crate::baseline::Baseline;
@@ -15,7 +16,7 @@ use crate::fault::{Action, Class, Fault};
 const DEPLOY_TIME: Duration = Duration::from_secs(25);
 
 /// Where in the inputs of its round a fault fires.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]
 pub enum Position {
     Middle,
     /// No input follows until the application has recovered.
@@ -38,7 +39,7 @@ impl Position {
 }
 
 /// The faults of one round.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Case {
     pub faults: Vec<Fault>,
     pub position: Position,

@@ -39,8 +39,8 @@ use crate::fault::Action::{self, *};
 use crate::fault::When::{self, After, Before};
 use crate::fault::{Class, DATA_APIS, Fault, InvalidFault};
 use crate::history::{Destination, History, RequestKind};
-use crate::inventory::bookkeeping;
 use crate::pace::Pace;
+use crate::rules::Rule;
 
 pub struct Plan {
     /// The essential cases come first.
@@ -248,7 +248,7 @@ impl<'a> Planner<'a> {
     fn carries_data(&self, kind: &RequestKind) -> bool {
         kind.topic.as_ref().is_some_and(|topic| {
             self.baseline.history.has_tokens(topic)
-                || bookkeeping::is_state_topic(topic)
+                || Rule::StateTopic.matches(topic)
                 || self.baseline.judged.contains(&Destination::Topic(topic.clone()))
         })
     }
@@ -256,7 +256,7 @@ impl<'a> Planner<'a> {
     fn is_bookkeeping(&self, kind: &RequestKind) -> bool {
         let Some(topic) = &kind.topic else { return false };
         let is_waived = self.baseline.scope.waives_output(&Destination::Topic(topic.clone()));
-        (is_waived || bookkeeping::is_topic(topic)) && !self.carries_data(kind)
+        (is_waived || Rule::FrameworkTopic.matches(topic)) && !self.carries_data(kind)
     }
 
     /// Returns whether a kind of request ended soon after the first inputs, as the last writes of a
@@ -297,7 +297,7 @@ impl<'a> Planner<'a> {
         !self.baseline.commits(process) || self.baseline.history.inputs[0].submission.is_some()
     }
 
-    const fn is_simulated(&self) -> bool {
+    fn is_simulated(&self) -> bool {
         self.baseline.history.clock.is_simulated()
     }
 

@@ -6,8 +6,8 @@ use seedlog::message::Api;
 use seedlog::time::Instant;
 
 use super::calls::groups;
-use super::traffic::{is_steady, stops_after_coordinator_error};
-use super::{Case, Plan, Position};
+use super::traffic::is_steady;
+use super::{Case, Plan, Position, Scope};
 use crate::baseline::Baseline;
 use crate::fault::Action::{self, *};
 use crate::fault::When::{After, Before};
@@ -116,11 +116,11 @@ impl Recovery<'_> {
     }
 
     /// Returns the faults at a point, the most promising first.
-    fn faults_at(&self, point: &Point) -> Vec<Fault> {
+    fn faults_at(&self, scope: &Scope, point: &Point) -> Vec<Fault> {
         let kill = &point.kill;
         let hangs = kill.request.api().is_some_and(|api| {
             let kind = RequestKind { process: kill.process.clone(), api, topic: None };
-            stops_after_coordinator_error(&self.baseline.history, &kind)
+            scope.avoids_known_hang(&self.baseline.history, &kind)
         });
         let errors: &[Action] = if hangs { &[] } else { &[RetriableError, Disconnect] };
         let mut faults: Vec<Fault> =
@@ -147,7 +147,7 @@ impl Plan {
             if self.recoveries.len() >= MAX_POINTS || !self.recoveries.insert(point.clone()) {
                 continue;
             }
-            for (index, fault) in recovery.faults_at(&point).into_iter().enumerate() {
+            for (index, fault) in recovery.faults_at(&self.scope, &point).into_iter().enumerate() {
                 let faults = vec![recovery.fault.clone(), fault];
                 cases.push(Case::new(faults, Position::Middle, point.is_essential && index == 0));
             }

@@ -6,9 +6,7 @@ use seedlog::message::Api;
 use seedlog::message::produce::Acks;
 
 use super::order::{Rank, Ranked, Tier};
-use super::traffic::{
-    is_repeated_lookup, is_single_job, is_steady, stops_after_coordinator_error, two_phase_timeout,
-};
+use super::traffic::{is_repeated_lookup, is_single_job, is_steady, two_phase_timeout};
 use super::{Case, Planner, Position, SLOW_START, early_kill, fault_at};
 use crate::fault::Action::{self, *};
 use crate::fault::When::{self, After, Before};
@@ -102,7 +100,7 @@ impl Planner<'_> {
                 matches!(action, ServerError | RetriableError | Outage | LoseResponse)
             }
             (RetriableError | Failover | BrokerCrash, _)
-                if stops_after_coordinator_error(history, kind) =>
+                if self.scope.avoids_known_hang(history, kind) =>
             {
                 false
             }

@@ -1,6 +1,7 @@
 //! What limits a plan, and the reasons for what it leaves out.
 
 use seedlog::message::Api;
+use serde::{Deserialize, Serialize};
 use strum::VariantArray as _;
 
 use super::traffic::{is_single_job, stops_after_coordinator_error, two_phase_timeout};
@@ -10,7 +11,7 @@ use crate::fault::{Action, Class};
 use crate::history::{History, RequestKind};
 
 /// One of several parts of a plan. `index` counts from 0.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[non_exhaustive]
 pub struct Shard {
     pub index: u64,
@@ -43,6 +44,11 @@ impl Scope {
         classes.iter().any(|class| self.classes.contains(class))
     }
 
+    /// Returns whether a known hang of librdkafka is left out. It would hide every other finding.
+    pub(super) fn avoids_known_hang(&self, history: &History, kind: &RequestKind) -> bool {
+        self.classes != Class::VARIANTS && stops_after_coordinator_error(history, kind)
+    }
+
     const fn has_one_instance(&self, baseline: &Baseline) -> bool {
         !baseline.can_coexist || self.has_fixed_port
     }
@@ -71,7 +77,8 @@ impl Scope {
         }
         if self.has_any(&[Crashes, Errors]) {
             let history = &baseline.history;
-            omitted.extend(history.requests.keys().flat_map(|kind| omitted_at(history, kind)));
+            omitted
+                .extend(history.requests.keys().flat_map(|kind| omitted_at(self, history, kind)));
         }
         if !self.skipped.is_empty() {
             let names = Vec::from_iter(self.skipped.iter().map(|action| action.name())).join(", ");
@@ -81,7 +88,7 @@ impl Scope {
     }
 }
 
-fn omitted_at(history: &History, kind: &RequestKind) -> Vec<String> {
+fn omitted_at(scope: &Scope, history: &History, kind: &RequestKind) -> Vec<String> {
     let process = &kind.process;
     let mut omitted = Vec::new();
     if kind.api == Api::EndTxn && two_phase_timeout(history, process).is_some() {
@@ -95,10 +102,11 @@ fn omitted_at(history: &History, kind: &RequestKind) -> Vec<String> {
             "zombies of {process}, which joins no group; two copies at once can duplicate records"
         ));
     }
-    if stops_after_coordinator_error(history, kind) {
+    if scope.avoids_known_hang(history, kind) {
         omitted.push(format!(
             "a coordinator that fails while {process} fetches its committed offsets, because \
-             librdkafka is known to return one error and then stop reading; exit on that error"
+             librdkafka is known to return one error and then stop reading; exit on that error, \
+             and test it with --faults all"
         ));
     }
     omitted

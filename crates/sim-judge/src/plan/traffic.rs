@@ -6,9 +6,9 @@ use seedlog::message::Api;
 use seedlog::time::Instant;
 
 use crate::baseline::Baseline;
-use crate::event::Instance;
 use crate::fault::{DATA_APIS, LOOKUP_APIS};
 use crate::history::{History, RequestKind, Signature};
+use crate::instance::Instance;
 
 /// The time in which a client looks up offsets because of an event.
 const LOOKUP_DELAY: Duration = Duration::from_millis(500);
@@ -40,7 +40,7 @@ pub fn is_single_job(history: &History, process: &str) -> bool {
 }
 
 /// Returns how long a fault waits for a lookup that comes from a timer.
-pub const fn lookup_timeout(history: &History) -> Duration {
+pub fn lookup_timeout(history: &History) -> Duration {
     Duration::from_secs(if history.clock.is_simulated() { 65 } else { 15 })
 }
 

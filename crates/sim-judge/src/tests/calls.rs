@@ -14,10 +14,10 @@ use crate::fault::Action::{Kill, Pause};
 use crate::fault::{Fault, Target};
 use crate::fixtures::Sent::*;
 use crate::fixtures::*;
-use crate::history::{self, History, Submission, Table};
-use crate::inventory::Scope;
+use crate::history::{self, History, Observed, Submission, Table};
+use crate::model::Role;
 use crate::plan::{Plan, validate};
-use crate::roles::Role;
+use crate::scope::Scope;
 
 impl Builder {
     pub fn ok(&mut self, text: &str, inputs: Range<usize>) -> &mut Builder {
@@ -226,7 +226,7 @@ fn with_accounts(rows: &[&str]) -> History {
     let key = ["value.id".into()].into();
     let generated = ["value.id".into()].into();
     run.tables.insert("accounts".into(), Arc::new(Table { key, generated, rows: rows.collect() }));
-    History { is_fixed: true, ..run }
+    History { observed: Observed { is_fixed: true, ..run.observed }, ..run }
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::fixtures::Sent::Written;
 use crate::fixtures::*;
-use crate::history::{History, Update};
+use crate::history::{History, Observed, Update};
 use crate::verdict::{Judgment, judge};
 
 fn outputs(text: impl Fn(usize) -> String) -> History {
@@ -13,14 +13,18 @@ fn outputs(text: impl Fn(usize) -> String) -> History {
     for (input, trace) in history.inputs.iter_mut().enumerate() {
         trace.records[1].fields = Some(fields(&text(input)));
     }
-    History { is_fixed: true, ..history }
+    History { observed: Observed { is_fixed: true, ..history.observed }, ..history }
 }
 
 fn totals(all: &[&str]) -> History {
     let history = normal_run(|it, inputs| _ = it.fetch(inputs.clone()).commit(inputs.end));
     let update =
         |text: &&str| Update { at: history.active, topic: INVOICES.into(), fields: fields(text) };
-    History { is_fixed: true, updates: all.iter().map(update).collect(), ..history }
+    History {
+        observed: Observed { is_fixed: true, ..history.observed },
+        updates: all.iter().map(update).collect(),
+        ..history
+    }
 }
 
 fn baseline(run: &History) -> Baseline {
@@ -75,7 +79,7 @@ fn an_open_window_is_not_a_loss() {
                 .send(inputs.start.min(first)..inputs.start, Written)
                 .commit(inputs.end);
         });
-        History { is_fixed: true, ..history }
+        History { observed: Observed { is_fixed: true, ..history.observed }, ..history }
     };
     assert_eq!(letters(&judged(&baseline(&run(0)), &run(1)).results), "L...wwww");
 }

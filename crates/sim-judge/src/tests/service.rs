@@ -3,16 +3,17 @@
 
 use std::sync::Arc;
 
-use seedlog_stores::POSTGRES;
+use seedlog_catalog::stores::POSTGRES;
 
 use super::verdict::letters;
 use crate::baseline::Baseline;
 use crate::call::{Access, Call, Operation, Protocol};
 use crate::claim::{Claim, Kind};
 use crate::fixtures::{Builder, COUNT, Sent, add_column};
-use crate::history::{Destination, Field, Fields, History, Record, Row, Tables};
-use crate::inventory::{Inventory, Scope, Status};
-use crate::lineage::{Item, Unattributed};
+use crate::history::lineage::{Item, Unattributed};
+use crate::history::{Destination, Field, Fields, History, Observed, Record, Row, Tables};
+use crate::inventory::{Inventory, Status};
+use crate::scope::Scope;
 use crate::tokens::token;
 
 pub struct Service {
@@ -171,7 +172,11 @@ fn run_without_faults(first_id: usize, handle: &impl Fn(&mut Service)) -> Histor
     service.run_pass(handle);
     let tables_after_first_pass = service.tables.clone();
     service.run_pass(handle);
-    History { passes: vec![COUNT], tables_after_first_pass, ..service.builder.history }
+    History {
+        observed: Observed { passes: vec![COUNT], ..service.builder.history.observed },
+        tables_after_first_pass,
+        ..service.builder.history
+    }
 }
 
 /// The result of two runs without faults and one trial.

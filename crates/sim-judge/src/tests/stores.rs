@@ -200,7 +200,7 @@ fn a_fix_has_the_idiom_of_the_store_with_the_duplicate() {
         |app| app.fetch(0..4).ok(PUSH, 0..4).kill().ok(PUSH, 0..4),
     );
     let fix = diagnosis(&repeated, Violation::Claim(Kind::Duplicated)).fix;
-    assert!(fix.contains(seedlog_stores::REDIS.idioms.insert_once), "{fix}");
+    assert!(fix.contains(seedlog_catalog::stores::REDIS.idioms.insert_once), "{fix}");
 }
 
 #[test]

@@ -3,14 +3,12 @@
 use seedlog::message::Api;
 use seedlog::time::Instant;
 
-use super::{
-    Delivery, Judge, Reason, diversions, extra_tables, is_dead_letter_name, wrongly_rejected_by,
-};
+use super::{Delivery, Judge, Reason, diversions, extra_tables, wrongly_rejected_by};
 use crate::call::Call;
-use crate::event::Instance;
 use crate::fault::Class;
 use crate::history::{Destination, EventKind, History, Name, Record};
-use crate::roles::Role;
+use crate::instance::Instance;
+use crate::model::{Diversion, Role, diversion, is_for_dead_letters};
 
 impl Judge<'_> {
     /// Classifies an input that lacks an output. It is lost only if nothing else explains that.
@@ -50,7 +48,7 @@ impl Judge<'_> {
         self.final_diversions(input).any(|record| {
             let topic = &record.partition.topic;
             !self.history.is_read(topic)
-                || is_dead_letter_name(topic)
+                || (is_for_dead_letters(topic) && is_dead_letter(self.history, input, record))
                 || self.baseline.scope.named.contains(&Destination::Topic(topic.clone()))
         })
     }
@@ -72,6 +70,8 @@ impl Judge<'_> {
             Some(Delivery::Diverted)
         } else if tables.iter().any(|table| self.is_queue(table)) {
             Some(Delivery::NotJudged(Reason::Queued))
+        } else if tables.iter().any(|table| is_for_dead_letters(table)) {
+            Some(Delivery::NotJudged(Reason::Consumed))
         } else {
             None
         }
@@ -112,7 +112,7 @@ impl Judge<'_> {
     fn is_queue(&self, table: &Name) -> bool {
         let mut polls = self.polls.get_or_init(|| self.history.polls()).iter();
         self.baseline.role(table) == Some(Role::Emptied)
-            || (!is_dead_letter_name(table) && polls.any(|poll| poll.is_on_table(table)))
+            || (!is_for_dead_letters(table) && polls.any(|poll| poll.is_on_table(table)))
     }
 
     /// Returns whether too few inputs have followed one to flush it. An application may have a
@@ -160,7 +160,7 @@ impl Judge<'_> {
         let mut batches = history.batches_of(input).filter(|batch| batch.to.topic == *topic);
         history.is_redelivered(input)
             && !history.is_read(topic)
-            && !is_dead_letter_name(topic)
+            && !is_for_dead_letters(topic)
             && !baseline.scope.named.contains(&Destination::Topic(topic.clone()))
             && !batches.any(|batch| has_met_failure(history, input, &batch.by, batch.at))
     }
@@ -172,7 +172,36 @@ fn is_dead_lettered(history: &History, input: usize, table: &Name) -> bool {
     let destination = Destination::Table(table.clone());
     let write = history.calls_of(input).find(|call| destination.is_written_by(call));
     let Some(write) = write.or(history.calls_of(input).next_back()) else { return false };
-    is_dead_letter_name(table) || has_met_failure(history, input, &write.by, write.at)
+    has_met_failure(history, input, &write.by, write.at)
+        || (is_for_dead_letters(table) && follows_failure(history, input, write.at))
+}
+
+/// Returns whether a record keeps a failed input: it is a copy, or it follows a failure and is in
+/// a topic for those.
+pub fn is_dead_letter(history: &History, input: usize, record: &Record) -> bool {
+    let trace = &history.inputs[input];
+    let original = trace.records.first().filter(|_| trace.submission.is_none());
+    let is_copy = original.is_some_and(|original| original.content == record.content);
+    match diversion(&record.partition.topic).map(|choice| choice.role) {
+        Some(Diversion::Retries) => false,
+        Some(Diversion::DeadLetters | Diversion::Failures) => {
+            is_copy || follows_failure(history, input, record.at)
+        }
+        None => is_copy,
+    }
+}
+
+/// Returns whether a write for an input has failed, or a fault in its rounds could make one fail.
+/// A restart alone is no reason to give up on an input.
+fn follows_failure(history: &History, input: usize, at: Instant) -> bool {
+    let rounds = history.round_start(history.inputs[input].written)..=at;
+    let mut events = history.events.iter().filter(|event| rounds.contains(&event.at));
+    history.batches_of(input).any(|batch| batch.failure().is_some())
+        || history
+            .calls_of(input)
+            .flat_map(|call| &call.failure)
+            .any(|failure| !failure.error.is_unique_violation())
+        || events.any(|event| !event.is_stop() && event.disruption().is_some())
 }
 
 /// Returns whether an instance had a reason to give up on an input by some time.

@@ -14,10 +14,12 @@ use std::collections::BTreeSet;
 
 use seedlog::ids::TopicName;
 use seedlog::time::Instant;
+use serde::{Deserialize, Serialize};
 
 pub use self::exhaustion::may_be_exhausted;
 pub use self::incremental::IncrementalJudge;
 use self::incremental::Revision;
+pub use self::missing_output::is_dead_letter;
 pub use self::order::{SplitKey, is_unordered};
 pub use self::prefix::check_omits_last_tokens;
 pub use self::rejection::wrongly_rejected_by;
@@ -26,8 +28,8 @@ use crate::baseline::{Baseline, outputs_of};
 use crate::call::Operation;
 use crate::claim::{Claim, Kind};
 use crate::content::{Change, Deviation, InputIn, Stability};
-use crate::history::{Destination, History, Name, Record, Trace};
-use crate::roles::{Role, has_only_expiring_flags};
+use crate::history::{Check, Destination, History, Name, Record, Trace};
+use crate::model::{Role, TopicRole, has_only_expiring_flags, is_for_dead_letters};
 use crate::tokens::COMMON_PREFIX_TOKENS;
 
 /// How an input ended.
@@ -115,7 +117,7 @@ pub struct Problem {
 }
 
 /// What a trial can show to be wrong.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub enum Violation {
     Check,
     Claim(Kind),
@@ -301,7 +303,7 @@ pub fn is_sampled(baseline: &Baseline, history: &History, destination: &Destinat
     };
     baseline.judged.contains(destination)
         && !baseline.scope.named.contains(destination)
-        && !is_dead_letter_name(topic)
+        && !is_for_dead_letters(topic)
         && history.inputs.iter().enumerate().any(is_additional)
 }
 
@@ -397,6 +399,7 @@ impl<'a> Judge<'a> {
             results.for_each(|delivery| *delivery = Delivery::NotJudged(reason));
             judgment.problems.retain(|problem| problem.input < open);
         } else if history.bad_records().next().is_some()
+            || history.checks.last().is_some_and(Check::is_unavailable)
             || self.check_omits_last_tokens
             || (history.inputs.iter().any(|trace| trace.failure().is_some())
                 && !history.has_tokens_in_tables())
@@ -527,7 +530,7 @@ pub fn extra_tables<'a>(
             Some(Role::Sink) => !baseline.expected(input).contains_key(destination),
             Some(Role::Emptied) => true,
             None => {
-                is_dead_letter_name(table)
+                is_for_dead_letters(table)
                     || !history.table(table).is_some_and(has_only_expiring_flags)
             }
         })
@@ -547,20 +550,14 @@ pub fn diversions<'a>(
             && (baseline.judged.contains(&topic) || !baseline.scope.waives_output(&topic))
     };
     // Whether the changelog of a window has a token depends on when it was flushed.
-    let is_changelog =
-        |record: &Record| baseline.has_windows() && record.partition.topic.contains("changelog");
+    let is_changelog = |record: &Record| {
+        baseline.has_windows()
+            && baseline.model.topic(&baseline.history, &record.partition.topic) == TopicRole::State
+    };
     history.inputs[input]
         .outputs()
         .filter(is_unexpected)
         .filter(move |record| !is_changelog(record))
-}
-
-/// Returns whether a name is one that frameworks give to a dead-letter topic. The traffic cannot
-/// tell a listener that logs dead letters from one that drops retries.
-pub fn is_dead_letter_name(topic: &str) -> bool {
-    let name = topic.to_ascii_lowercase();
-    name.split(['-', '_', '.', ':', '/'])
-        .any(|word| ["dlt", "dlq", "dead", "deadletter"].contains(&word))
 }
 
 /// Returns the topics from which the application has passed a record on, such as retry topics.

@@ -4,8 +4,8 @@ use seedlog::error::ErrorCode;
 
 use crate::baseline::Baseline;
 use crate::call::{CallError, ErrorKind};
-use crate::event::Instance;
 use crate::history::{History, Submission};
+use crate::instance::Instance;
 
 /// Returns the instance that called an input invalid when its last send or call had failed. Without
 /// such a failure, the reason may be a stock that has run out.

@@ -44,6 +44,7 @@ use seedlog::ids::{Offset, PartitionId, TopicId, TopicName};
 use seedlog::metadata::Image;
 use seedlog::op::{ConsumedRecord, Outcome};
 use seedlog::time::{Duration, Instant, millis};
+pub use seedlog_catalog::text::{counted, thousands};
 use seedlog_sim_check::naming::INCARNATIONS;
 use seedlog_sim_check::{Checkers, Tag};
 use seedlog_sim_cluster::cluster::{Cluster, Process};
@@ -136,26 +137,6 @@ fn at(instant: Instant) -> String {
 #[must_use]
 pub fn seconds(ms: u64) -> String {
     if ms < 1_000 { format!("{ms} ms") } else { format!("{}.{} s", ms / 1_000, ms % 1_000 / 100) }
-}
-
-/// Formats a count with its noun: `1 record`, `3,562 records`, `2 crashes`.
-#[must_use]
-pub fn counted(count: u64, noun: &str) -> String {
-    let ending = match count {
-        1 => "",
-        _ if ["s", "sh", "ch"].iter().any(|end| noun.ends_with(end)) => "es",
-        _ => "s",
-    };
-    format!("{} {noun}{ending}", thousands(count))
-}
-
-/// Formats a number with thousands separators: `3,562`.
-#[must_use]
-pub fn thousands(number: u64) -> String {
-    match number / 1_000 {
-        0 => number.to_string(),
-        high => format!("{},{:03}", thousands(high), number % 1_000),
-    }
 }
 
 /// Returns the verb for a count.

@@ -1,5 +1,6 @@
 //! The result of a run: its verdict, and everything that is reported with it.
 
+pub use seedlog_catalog::text::shell_word;
 use serde_json::{Value, json};
 
 use seedlog::event::CoveragePoint;
@@ -404,15 +405,6 @@ impl RunView<'_> {
         }
         line
     }
-}
-
-/// Returns a command-line argument, quoted if a shell would interpret it.
-#[must_use]
-pub fn shell_word(text: &str) -> String {
-    if text.chars().all(|c| c.is_alphanumeric() || "=._-/".contains(c)) {
-        return text.to_owned();
-    }
-    format!("'{}'", text.replace('\'', "'\\''"))
 }
 
 impl Report {

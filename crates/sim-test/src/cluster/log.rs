@@ -13,9 +13,8 @@ use seedlog_sim_live::for_each_record;
 
 use super::producer::Origin;
 use super::recorder::{Fingerprint, Recorder};
-use crate::history::{Destination, History, Logged, Partition, Record, Update};
+use crate::history::{Destination, History, Logged, Observation, Partition, Record};
 use crate::inputs::RecordKind;
-use crate::lineage::{Item, Unattributed};
 use crate::spec::Test;
 
 const RECENT_UPDATES: usize = 500;
@@ -112,7 +111,7 @@ impl<'a> LogReader<'a> {
                 None => add_unreadable_partition(history, partition),
             }
         }
-        history.follow_ids(now);
+        history.observe(Observation::LogsRead { at: now });
     }
 
     fn add_batches(&mut self, history: &mut History, read: Read<'_>, batches: &[LogBatch]) {
@@ -226,27 +225,19 @@ impl<'a> LogReader<'a> {
         if inputs.is_empty() {
             return self.add_without_token(history, record);
         }
-        history.add_record(&record, inputs);
         history.active = record.at;
+        history.observe(Observation::Record { record, inputs: inputs.into() });
     }
 
     fn add_without_token(&self, history: &mut History, record: Record) {
-        let Some(fields) = record.fields.clone() else { return };
-        let topic = record.partition.topic.clone();
-        let at = record.at;
-        if self.test.outputs.contains(&topic) {
-            // An application may repeat its totals forever.
-            let mut recent = history.updates.iter().rev().take(RECENT_UPDATES);
-            if history.is_fixed && !recent.any(|update| update.fields == fields) {
-                history.active = at;
-            }
-            history.updates.push(Update { at, topic: topic.clone(), fields: fields.clone() });
+        let Some(fields) = &record.fields else { return };
+        let is_output = self.test.outputs.contains(&record.partition.topic);
+        // An application may repeat its totals forever.
+        let mut recent = history.updates.iter().rev().take(RECENT_UPDATES);
+        if is_output && history.is_fixed && !recent.any(|update| update.fields == *fields) {
+            history.active = record.at;
         }
-        let destination = Destination::Topic(topic);
-        if history.lineage.may_follow(&destination) {
-            let item = Item::Record(record);
-            history.lineage.unattributed.push(Unattributed { at, destination, fields, item });
-        }
+        history.observe(Observation::RecordWithoutToken { record, is_output });
     }
 }
 

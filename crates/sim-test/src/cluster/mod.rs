@@ -16,9 +16,9 @@ use std::time::Duration;
 use seedlog::time::Instant;
 use seedlog_sim_live::Control;
 
-use crate::event::Instance;
 use crate::history::{History, Name};
 use crate::inputs::Input;
+use crate::instance::Instance;
 pub use error::ClusterError;
 pub use kafka::{KafkaCluster, Target as Kafka, TargetError};
 pub use simulated::SimulatedCluster;

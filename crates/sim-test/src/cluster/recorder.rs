@@ -22,13 +22,13 @@ use seedlog_sim_run::run::refused;
 use super::Firing;
 use super::producer::{CLIENT, InputProducer, TRANSACTIONAL_ID};
 use super::topics::record_topics;
-use crate::event::Instance;
+use crate::history::lineage::{Item, Unattributed};
 use crate::history::{
-    Batch, Client, Commit, Destination, EventKind, Fetch, Fields, History, Name, Partition, Reader,
-    Reply, RequestKind, Sequence, Start, TransactionEnd,
+    Batch, Client, Commit, Destination, EventKind, Fetch, Fields, History, Name, Observation,
+    Partition, Reader, Reply, RequestKind, Sequence, Start, TransactionEnd,
 };
 use crate::inputs::{Decoder, Inputs};
-use crate::lineage::{Item, Unattributed};
+use crate::instance::Instance;
 
 /// A served cluster does not give out this ID.
 const INPUT_PRODUCER: ProducerId = ProducerId(1 << 40);
@@ -139,7 +139,7 @@ impl<'a> Recorder<'a> {
             (false, Item::Sent(_)) => Fields::new().into(),
             (false, _) => return,
         };
-        history.lineage.unattributed.push(Unattributed { at, destination, fields, item });
+        history.observe(Observation::Unattributed(Unattributed { at, destination, fields, item }));
     }
 
     /// Records a stage of a request, unless it is the firing of a rule.
@@ -178,13 +178,14 @@ impl<'a> Recorder<'a> {
         for topic in topics {
             history.requests.insert(RequestKind { process: process.into(), api, topic }, *at);
         }
-        let client = history.clients.entry(instance.clone());
+        let client = history.observed.clients.entry(instance.clone());
         let client = client.or_insert_with(|| Client { connected: *at, ..Client::default() });
         client.last_requests.insert(api, *at);
+        add_member(client, request, *at);
         let starts = matches!(api, Api::Fetch | Api::SyncGroup | Api::ConsumerGroupHeartbeat);
         if (starts && !client.has_started) || api == Api::SyncGroup {
             client.has_started = true;
-            history.joined = *at;
+            history.observed.joined = *at;
         }
         if let Request::Fetch(fetch) = &**request {
             self.add_positions(client, seen, fetch, partitions);
@@ -285,8 +286,7 @@ impl<'a> Recorder<'a> {
                 }
                 inputs.extend(found);
             });
-            for input in &inputs {
-                history.inputs[*input].batches.push(history.batches.len());
+            if !inputs.is_empty() {
                 history.active = seen.at;
             }
             let Fingerprint { sequence, content, id } = Fingerprint::of(&to, part.records.chunks());
@@ -299,11 +299,13 @@ impl<'a> Recorder<'a> {
                 transactional_id: request.transactional_id.clone(),
                 id,
                 content,
-                has_tokens: !inputs.is_empty(),
+                has_tokens: false,
                 result: None,
                 offset: None,
                 response: None,
             });
+            let batch = history.batches.len() - 1;
+            history.observe(Observation::Sent { batch, inputs: Vec::from_iter(inputs) });
         }
     }
 
@@ -457,16 +459,30 @@ impl<'a> Recorder<'a> {
     }
 }
 
+/// Records that the member in a request is active.
+fn add_member(client: &mut Client, request: &Request, at: Instant) {
+    let mut add = |group: &Name, member: &Name| {
+        let members = client.members.entry(group.clone()).or_default();
+        members.entry(member.clone()).or_insert(at..at).end = at;
+    };
+    if let Request::Heartbeat(heartbeat) = request {
+        add(&heartbeat.group, &heartbeat.member);
+    } else if let Request::ConsumerGroupHeartbeat(heartbeat) = request {
+        add(&heartbeat.group, &heartbeat.member);
+    }
+}
+
 fn add_fetch(history: &mut History, fetch: &Fetch, inputs: impl IntoIterator<Item = usize>) {
-    for input in inputs {
-        history.inputs[input].fetches.push(fetch.clone());
+    let inputs = Vec::from_iter(inputs);
+    if !inputs.is_empty() {
+        history.observe(Observation::Fetched { fetch: fetch.clone(), inputs });
         history.active = fetch.at;
     }
 }
 
 pub fn add_software(history: &mut History, instance: &str, software: &ClientSoftware) {
-    if let Some((instance, _)) = history.clients.get_key_value(instance) {
-        let signature = history.signatures.entry(instance.process().into()).or_default();
+    if let Some((instance, _)) = history.observed.clients.get_key_value(instance) {
+        let signature = history.observed.signatures.entry(instance.process().into()).or_default();
         signature.libraries.extend(software.libraries.clone());
         signature.names.extend(software.client_ids.iter().cloned());
     }

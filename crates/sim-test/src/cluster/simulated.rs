@@ -24,9 +24,10 @@ use super::recorder::{Recorder, add_software};
 use super::status::{Lookups, record_lookup};
 use super::{Cluster, ClusterStatus, Firing, OpenTransaction};
 use crate::clock::Schedule;
-use crate::event::{EventKind, Instance};
+use crate::event::EventKind;
 use crate::history::{History, Logged, Name, Partition};
 use crate::inputs::{Input, Inputs};
+use crate::instance::Instance;
 use crate::spec::Test;
 
 pub struct SimulatedCluster<'a> {
@@ -273,8 +274,8 @@ impl Cluster for SimulatedCluster<'_> {
         // Which values count as the current time must be the same in all trials.
         self.logs.record(history, updates, &self.recorder, now, wall_clock());
         let coordinators = &self.driver.session.run.watch.coordinators;
-        for (reader, offsets) in &mut history.offsets {
-            for Partition { topic, index } in history.logs.keys() {
+        for (reader, offsets) in &mut history.observed.offsets {
+            for Partition { topic, index } in history.observed.logs.keys() {
                 if *topic == reader.topic
                     && let Some(offset) = coordinators.offset(&reader.group, topic, *index)
                 {

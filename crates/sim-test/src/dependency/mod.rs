@@ -47,10 +47,11 @@ pub use self::traffic::Usage;
 use crate::call::Protocol;
 use crate::clock::Schedule;
 use crate::cluster::Firing;
-use crate::event::{EventKind, Instance};
+use crate::event::EventKind;
 use crate::fault::Fault;
-use crate::history::{History, Name};
+use crate::history::{History, Name, Observation};
 use crate::inputs::Inputs;
+use crate::instance::Instance;
 use crate::spec::{Backend, Service, Test};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -307,7 +308,7 @@ impl Proxies {
         history.database.read_by_command.clone_from(&self.traffic.lock().read_by_command);
         let changed = std::mem::take(&mut self.traffic.lock().changed);
         for (index, call) in changed {
-            history.record_call(index, call, now);
+            history.observe(Observation::Call { at: now, index, call: call.into() });
         }
         for event in std::mem::take(&mut self.traffic.lock().events) {
             history.add_event(event.at, &event.instance, event.kind);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::Fields;
-use crate::lineage::is_id_name;
+use crate::rules::Rule;
 
 /// A shorter segment without digits is a word.
 const MIN_ID_LENGTH: usize = 8;
@@ -27,7 +27,7 @@ fn looks_like_id(segment: &str) -> bool {
 
 impl Paths {
     pub fn add_response(&mut self, fields: &Fields) {
-        let ids = fields.iter().filter(|(path, _)| is_id_name(path));
+        let ids = fields.iter().filter(|(path, _)| Rule::IdField.matches(path));
         let ids = ids.filter_map(|(_, field)| Some(field.text()?.trim_matches('"')));
         self.returned.extend(
             ids.filter(|id| id.len() >= MIN_ID_LENGTH && !looks_like_id(id)).map(Into::into),

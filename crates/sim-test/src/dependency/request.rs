@@ -14,9 +14,9 @@ use super::fields::{self, header, path_of};
 use super::paths::Paths;
 use super::tcp::Stream;
 use crate::call::{ANY_SCHEMA, Access, Call, Operation, Protocol, TableName};
-use crate::event::Instance;
 use crate::history::Name;
 use crate::inputs::{Finder, Inputs, token, uuid};
+use crate::instance::Instance;
 use crate::process::lock;
 use crate::spec::{BULK_FAILURE, Backend, Effect, Route, Test};
 
@@ -171,7 +171,7 @@ impl Classifier {
         let prefix = if details.is_ambiguous { ANY_SCHEMA } else { "" };
         let mut name = format!("{prefix}{}", details.name);
         if let Some(product) = self.product.filter(|_| !name.is_empty()) {
-            name = TableName { product, local: &name }.qualified();
+            name = TableName { product: product.kind, local: &name }.qualified();
         }
         let mut call = match verb {
             Verb::Select => self.call(origin, Access::Read, "SELECT", &name),

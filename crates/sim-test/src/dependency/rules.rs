@@ -7,8 +7,8 @@ use seedlog::time::Instant;
 
 use crate::call::{Call, ErrorKind};
 use crate::cluster::Firing;
-use crate::event::Instance;
 use crate::fault::{CallKind, Effect, Extent, Failure, Fault, ParsedFault, Trigger, When};
+use crate::instance::Instance;
 use crate::process::lock;
 
 /// The most connections that a silence keeps open, because each has a thread. A further one closes

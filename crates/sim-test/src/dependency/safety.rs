@@ -2,8 +2,8 @@
 
 use seedlog_postgres::{Refusal, Server};
 
-use crate::event::Instance;
 use crate::inputs::Finder;
+use crate::instance::Instance;
 
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Unsafe {

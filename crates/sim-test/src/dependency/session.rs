@@ -16,8 +16,9 @@ use super::tcp::Stream;
 use super::traffic::{Traffic, Usage};
 use super::{bulk, fields};
 use crate::call::{Access, Call, CallError, Failure, Protocol};
-use crate::event::{EventKind, Instance};
+use crate::event::EventKind;
 use crate::fault::When;
+use crate::instance::Instance;
 use crate::process::lock;
 
 const MAX_PROBLEMS: usize = 4;
@@ -168,7 +169,7 @@ impl Connection {
 
     fn store_error(&self, code: &str) -> CallError {
         match self.endpoint.classifier.product {
-            Some(product) => CallError::of_store(product, code),
+            Some(product) => CallError::of_store(product.kind, code),
             None => CallError::Store { code: code.into(), kind: None },
         }
     }

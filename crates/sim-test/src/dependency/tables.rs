@@ -75,7 +75,7 @@ pub struct Server {
 
 impl Server {
     fn qualified(&self, table: &str) -> String {
-        TableName { product: self.product, local: table }.qualified()
+        TableName { product: self.product.kind, local: table }.qualified()
     }
 
     fn prepare(
@@ -238,7 +238,7 @@ impl TrialStores {
         self.started = None;
         self.ended = now;
         let Some(tables) = result.tables? else { return Ok(()) };
-        if history.set_tables(tables, now) {
+        if history.observe_tables(tables, now) {
             history.active = history.active.max(started);
         }
         self.read_at = Some(started);

@@ -13,9 +13,10 @@ use super::safety::Unsafe;
 pub use crate::call::Usage;
 use crate::call::{Call, Operation};
 use crate::clock::Schedule;
-use crate::event::{Event, EventKind, Instance};
+use crate::event::{Event, EventKind};
 use crate::fault::CallPoint;
 use crate::history::{Fields, Name};
+use crate::instance::Instance;
 use crate::process::lock;
 
 /// A client may reconnect without any delay.

@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 
 use super::first_run::{FirstRun, TopicKind, TopicUse, is_internal};
 use super::flow::Flow;
-use super::names;
 use super::plan::Plan;
 use super::question::Question;
 use crate::history::History;
 use crate::obstacle::{Obstacle, ObstacleKind, Step};
+use crate::rules::{Rule, names};
 
 /// What the options say about the topics.
 #[derive(Clone, Debug, Default)]
@@ -150,7 +150,7 @@ impl Evidence<'_> {
         if let Some(role) = self.known_role(name, topic) {
             role
         } else if topic.is_periodic
-            && names::is_for_monitoring(name)
+            && Rule::MonitoringName.matches(name)
             && !topic.has_tokens
             && !flow.is_some_and(Flow::has_outputs)
         {
@@ -250,7 +250,7 @@ impl TopicChoice {
             };
             let mut last = results(TopicRole::Other);
             let is_all_copied =
-                flow.copied == flow.sent && !last.iter().any(|name| names::is_for_results(name));
+                flow.copied == flow.sent && !last.iter().any(|name| Rule::ResultName.matches(name));
             let is_doubtful = match last.len() {
                 _ if flow.has_other_effects || given.has_check => false,
                 0 => true,

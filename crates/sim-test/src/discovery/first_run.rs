@@ -9,13 +9,12 @@ use seedlog::message::Api;
 use seedlog::time::Instant;
 
 use super::flow::{self, Flow};
-use super::names;
 use crate::call::Protocol;
-use crate::history::{ConnectionAttempt, EventKind, History, Logged, TopicRequests};
-use crate::inventory::bookkeeping;
+use crate::history::{EventKind, History, Logged, TopicRequests};
+use crate::network::ConnectionAttempt;
+use crate::rules::{Rule, names};
 use crate::secrets::{Redact, Secrets};
 use crate::trial::{Finished, Note};
-use crate::verdict::is_dead_letter_name;
 
 /// Writes without inputs that are this far apart come from a timer.
 const MIN_PERIOD: Duration = Duration::from_millis(900);
@@ -122,25 +121,25 @@ pub(super) fn is_internal(history: &History, topic: &str) -> bool {
     let traffic = &history.traffic;
     let mut suffixes = traffic.groups.keys().filter_map(|group| topic.split_once(&**group));
     let is_state =
-        bookkeeping::is_state_topic(topic) && suffixes.any(|(_, rest)| rest != "-changelog");
+        Rule::StateTopic.matches(topic) && suffixes.any(|(_, rest)| rest != "-changelog");
     let is_consumed = history.subscriptions.contains(topic)
         && !traffic.topics.get(topic).is_some_and(|requests| requests.is_created);
-    is_state || topic.starts_with("__") || (bookkeeping::is_topic(topic) && !is_consumed)
+    is_state || topic.starts_with("__") || (Rule::FrameworkTopic.matches(topic) && !is_consumed)
 }
 
 fn kind_of(history: &History, topic: &TopicName, outputs: &[TopicName]) -> TopicKind {
     let mut origins = history.inputs.iter().map(|trace| &trace.partition.topic);
-    let is_named_for_failures = names::is_for_failures(topic)
+    let is_named_for_failures = Rule::RejectionName.matches(topic)
         && (history.inputs.is_empty()
             || !origins.clone().all(|origin| names::is_compensation(origin, topic)));
-    if outputs.contains(topic) && !is_dead_letter_name(topic) {
+    if outputs.contains(topic) && !Rule::DeadLetterName.matches(topic) {
         TopicKind::Data
     } else if is_internal(history, topic) {
         TopicKind::Internal
     } else if is_named_for_failures || flow::has_only_errors(history, topic) {
         TopicKind::Failures
-    } else if names::is_for_monitoring(topic)
-        && !origins.all(|origin| names::is_for_monitoring(origin))
+    } else if Rule::MonitoringName.matches(topic)
+        && !origins.all(|origin| Rule::MonitoringName.matches(origin))
     {
         TopicKind::Monitoring
     } else {
@@ -228,7 +227,7 @@ impl FirstRun {
             lists_all_topics: traffic.lists_all_topics,
             groups: traffic.groups.iter().map(|(name, reads)| (name.to_string(), *reads)).collect(),
             has_connected: !history.clients.is_empty(),
-            attempts: history.connections.clone(),
+            attempts: history.connections.iter().map(ConnectionAttempt::of).collect(),
             exit,
             first_input_at: first_input_at(history),
             inputs: InputCounts {

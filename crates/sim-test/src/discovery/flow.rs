@@ -6,18 +6,12 @@ use std::ops::Range;
 use seedlog::time::Instant;
 
 use super::first_run::{TopicKind, TopicUse};
-use super::names;
 use crate::call::Call;
-use crate::content::has_word;
 use crate::history::{Field, Fields, History, Logged, Record, Turn};
-use crate::inventory::bookkeeping;
-use crate::obstacle::application_error;
+use crate::obstacle::reports_error;
+use crate::rules::Rule;
+use crate::rules::fields::{EMPTY_VALUES, ERROR_VALUES, wrap_failed_input};
 use crate::trial::Note;
-
-const ERROR_FIELDS: &[&str] =
-    &["dead", "dlq", "dlt", "err", "error", "errors", "exception", "stacktrace", "traceback"];
-const ERROR_VALUES: &[&str] = &["error", "failed", "failure", "invalid", "malformed"];
-const EMPTY_VALUES: &[&str] = &["", "0", "0.0", "[]", "false", "none", "null", "{}"];
 
 /// What became of the inputs of one topic or route.
 #[derive(Clone, Debug, Default)]
@@ -47,28 +41,17 @@ pub struct Flow {
 
 /// Returns whether an output reports an error that its input does not have.
 fn is_error(output: &Fields, input: Option<&Fields>) -> bool {
-    let has_field = |words: &[&str]| output.keys().any(|path| has_word(path, words));
-    let wraps_input = has_field(&["original", "raw"]) && has_field(&["cause", "reason"]);
+    let wraps_input = wrap_failed_input(output.keys());
     wraps_input
         || output.iter().any(|(path, field)| {
             let text = field.text().unwrap_or_default().trim_matches('"').to_ascii_lowercase();
-            let is_set = has_word(path, ERROR_FIELDS) && !EMPTY_VALUES.contains(&text.as_str());
+            let is_set = Rule::ErrorField.matches(path) && !EMPTY_VALUES.contains(&text.as_str());
             (is_set || ERROR_VALUES.contains(&text.as_str()))
                 && !input.is_some_and(|fields| fields.values().any(|given| given == field))
         })
 }
 
-/// A field such as `failed=0` reports no error.
-pub(super) fn is_error_line(line: &str) -> bool {
-    let is_unset = |word: &&str| {
-        let value = word.split_once('=').map(|(_, value)| value.trim_end_matches([',', ';']));
-        value.is_some_and(|value| EMPTY_VALUES.contains(&value.to_ascii_lowercase().as_str()))
-    };
-    let words = Vec::from_iter(line.split(' ').filter(|word| !is_unset(word)));
-    application_error(&[&words.join(" ")]).is_some()
-}
-
-fn reports_error(history: &History, input: usize, record: &Record) -> bool {
+fn is_error_record(history: &History, input: usize, record: &Record) -> bool {
     let given = history.traffic.input_fields.get(&input);
     record.fields.as_ref().is_some_and(|fields| is_error(fields, given))
 }
@@ -76,7 +59,7 @@ fn reports_error(history: &History, input: usize, record: &Record) -> bool {
 /// Returns whether a topic has records with tokens, and each reports an error.
 pub(super) fn has_only_errors(history: &History, topic: &str) -> bool {
     let mut errors = history.inputs.iter().enumerate().flat_map(|(input, trace)| {
-        trace.outputs_in(topic).map(move |record| reports_error(history, input, record))
+        trace.outputs_in(topic).map(move |record| is_error_record(history, input, record))
     });
     errors.next() == Some(true) && errors.all(|is_error| is_error)
 }
@@ -93,9 +76,9 @@ fn is_copy(history: &History, input: usize, record: &Record) -> bool {
 fn is_effect(call: &Call) -> bool {
     let object = &call.operation.object;
     call.has_effect()
-        && !names::is_for_failures(object)
-        && !bookkeeping::is_table(object)
-        && !bookkeeping::is_call(call)
+        && !Rule::RejectionName.matches(object)
+        && !Rule::FrameworkTable.matches(object)
+        && !call.is_bookkeeping()
 }
 
 pub(super) fn all(history: &History, topics: &BTreeMap<String, TopicUse>) -> Vec<Flow> {
@@ -140,7 +123,7 @@ impl Flow {
         let mut has_result = false;
         let mut is_copied = false;
         for (destination, _) in trace.rows.iter().filter(|(_, rows)| rows.max > 0) {
-            let is_failure = names::is_for_failures(&destination.to_string());
+            let is_failure = Rule::RejectionName.matches(&destination.to_string());
             is_diverted |= is_failure;
             has_result |= !is_failure;
         }
@@ -201,7 +184,7 @@ impl Flow {
     /// Returns whether the application has logged an error for nearly every input.
     pub(super) fn has_logged_errors(&self, log: &[Note]) -> bool {
         let lines = log.iter().filter(|note| self.period.contains(&note.at));
-        let errors = lines.filter(|note| is_error_line(&note.message));
+        let errors = lines.filter(|note| reports_error(&note.message));
         10 * errors.count() >= 9 * self.read.max(1)
     }
 }

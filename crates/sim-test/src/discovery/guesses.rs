@@ -8,7 +8,7 @@ use std::str::Chars;
 
 use seedlog::ids::topic_name_fault;
 
-use crate::inventory::bookkeeping;
+use crate::rules::Rule;
 
 /// Each guess becomes a topic, which slows the start.
 const MAX_GUESSES: usize = 32;
@@ -101,7 +101,7 @@ fn is_plausible(name: &str) -> bool {
     let is_file = [".jar", ".js", ".py"].iter().any(|extension| name.ends_with(extension));
     name.starts_with(|first: char| first.is_ascii_alphabetic())
         && topic_name_fault(name).is_none()
-        && !(is_file || bookkeeping::is_topic(name) || bookkeeping::is_state_topic(name))
+        && !(is_file || Rule::FrameworkTopic.matches(name) || Rule::StateTopic.matches(name))
 }
 
 fn is_pattern(word: &str) -> bool {

@@ -8,7 +8,6 @@ mod choice;
 mod first_run;
 mod flow;
 mod guesses;
-mod names;
 mod plan;
 mod question;
 #[cfg(test)]

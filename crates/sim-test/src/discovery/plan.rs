@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::choice::{Evidence, Given, has_topic};
 use super::first_run::{FirstRun, TopicKind};
-use super::names;
+use crate::rules::{Rule, names};
 
 /// Topics that the application asks for exist only at its next start.
 pub const MAX_STARTS: usize = 3;
@@ -57,8 +57,9 @@ impl Plan {
             guesses.retain(|name| !run.topics.contains_key(name) && !self.has_topic(name));
             is_needed |= !guesses.is_empty();
             if run.lists_all_topics && run.groups.is_empty() {
-                next.checked
-                    .extend(guesses.iter().filter(|name| names::is_for_failures(name)).cloned());
+                next.checked.extend(
+                    guesses.iter().filter(|name| Rule::RejectionName.matches(name)).cloned(),
+                );
             }
             next.declared.extend(guesses);
         }
@@ -107,7 +108,7 @@ fn possible_inputs(evidence: Evidence<'_>) -> Vec<String> {
             has_failed,
             !topic.has_group(),
             topic.requests.is_compacted,
-            names::is_for_failures(name),
+            Rule::RejectionName.matches(name),
         ]
     });
     inputs

@@ -8,6 +8,7 @@ use seedlog::message::Api;
 use super::*;
 use crate::fixtures::{Builder, Sent};
 use crate::history::{EventKind, Field, Fields, Partition, TopicRequests, Turn};
+use crate::obstacle::reports_error;
 
 struct Application {
     builder: Builder,
@@ -189,8 +190,8 @@ fn events_and_counters_about_failures_are_no_errors() {
     let mut app = Application::subscribing(&["payment-failed"]);
     app.gets("payment-failed").writes("order-rejected");
     app.has_roles("input payment-failed; output order-rejected");
-    assert!(!flow::is_error_line("processed order, errors=0, failed=0 error=None"));
-    assert!(flow::is_error_line("invalid order 7"));
+    assert!(!reports_error("processed order, errors=0, failed=0 error=None"));
+    assert!(reports_error("invalid order 7"));
 }
 
 #[test]

@@ -158,6 +158,7 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
         clock: Clock::real(),
         is_fixed: spec.time_step.is_some() || test.compares_content(),
         keeps_ids_short: false,
+        control: None,
         can_add_partitions: can_add_partitions(test),
         limits: topic_limits(test)?,
         warnings,

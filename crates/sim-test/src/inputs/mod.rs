@@ -42,7 +42,7 @@ use self::template::{Template, Values};
 use self::tokens::MAX_TOKENS;
 pub use self::tokens::{COMMON_PREFIX_TOKENS, Finder, token, uuid};
 pub use crate::fault::{Defect, MAX_PADDED_BYTES};
-use crate::history::Partition;
+use crate::history::{Control, Partition};
 use crate::secrets::Secret;
 use crate::spec::{Framing, Test, Topic};
 
@@ -93,6 +93,7 @@ pub struct Inputs {
     pub is_fixed: bool,
     /// Whether the database's sequences are advanced by only a little before the first input.
     pub keeps_ids_short: bool,
+    pub control: Option<Control>,
     /// Whether a trial may begin with more partitions.
     pub can_add_partitions: bool,
     pub limits: TopicLimits,
@@ -137,6 +138,13 @@ impl Inputs {
         &self.streams[number % self.topics()]
     }
 
+    /// Returns the inputs of a control. Two passes of fewer inputs stay below the user's number.
+    pub fn for_control(&self, control: Control) -> Inputs {
+        let fewer = (self.count / self.topics() / 4).max(1) * self.topics();
+        let count = if control == Control::FewerInputs { fewer } else { self.count };
+        Inputs { control: Some(control), count, ..self.clone() }
+    }
+
     fn values(&self, number: usize) -> Values {
         let jump = if self.is_fixed && number >= self.count { JUMP } else { 0 };
         Values {
@@ -175,6 +183,9 @@ impl Inputs {
             (None, Some(key)) => partition_of_key(key, partitions),
             (None, None) => i32::try_from(values.index).unwrap_or(0) % partitions,
         };
+        let is_moved =
+            self.control == Some(Control::OtherPartitions) && values.number >= self.count;
+        let index = (index + i32::from(is_moved)) % partitions;
         let header = |Header { name, value }: &Header<Template>| Header {
             name: name.clone(),
             value: value.as_ref().map(|it| it.render(values)),

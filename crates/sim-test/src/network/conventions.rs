@@ -4,7 +4,8 @@ use std::path::Path;
 
 use seedlog_stores::{MONGODB, MYSQL, POSTGRES, PRODUCTS, REDIS};
 
-use crate::history::{HostPort, RequestLine, ServerKind};
+use super::ServerKind;
+use crate::history::{HostPort, RequestLine};
 
 const KAFKA_PORT: u16 = 9092;
 const REGISTRY_PORT: u16 = 8081;

@@ -3,12 +3,14 @@
 //! `packet` recognizes the first bytes of a client, `conventions` has the usual ports, names and
 //! paths, and `routes` combines both with the options of the test.
 
+mod attempt;
 mod conventions;
 mod packet;
 mod routes;
 #[cfg(test)]
 mod tests;
 
-pub use self::conventions::is_log_socket;
+pub use self::attempt::{ConnectionAttempt, ServerKind};
+pub use self::conventions::{exemption, is_log_socket, is_system_socket, kind_by_port};
 pub use self::packet::FirstPacket;
 pub use self::routes::{Listeners, Opening, Routes};

@@ -2,7 +2,8 @@
 
 use seedlog_stores::{MONGODB, POSTGRES, REDIS};
 
-use crate::history::{RequestLine, ServerKind};
+use super::ServerKind;
+use crate::history::RequestLine;
 
 /// Enough for the header of each binary protocol.
 const HEADER_SIZE: usize = 16;

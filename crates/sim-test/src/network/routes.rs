@@ -5,12 +5,12 @@ use std::path::Path;
 
 use seedlog_stores::Product;
 
-use super::FirstPacket;
 use super::conventions::{
     TELEMETRY_UDP_PORTS, exemption, is_named, is_registry, is_system_socket, kind_by_port,
     likely_kind,
 };
-use crate::history::{ConnectionAttempt, ConnectionOutcome, HostPort, ServerKind, TrialServer};
+use super::{ConnectionAttempt, FirstPacket, ServerKind};
+use crate::history::{ConnectionOutcome, HostPort, TrialServer};
 use crate::spec::{Backend, Host, HostTarget, Service, Test};
 
 const DOCKER_HOST: &str = "host.docker.internal";
@@ -154,9 +154,7 @@ impl Routes {
                 let is_in_test = self.products.contains(&product);
                 is_in_test.then(|| TrialServer::Dependency(product.name.into()))
             }
-            ServerKind::Http | ServerKind::Tls | ServerKind::Other(_) | ServerKind::Unknown | _ => {
-                None
-            }
+            ServerKind::Http | ServerKind::Tls | ServerKind::Other(_) | ServerKind::Unknown => None,
         };
         by_kind.or_else(|| Routes::process_at(to, listeners))
     }

@@ -4,6 +4,7 @@ use serde_json::{Map, Value};
 
 use super::symptom::Symptom;
 use crate::history::ErrorCounts;
+use crate::rules::fields::EMPTY_VALUES;
 
 const MAX_LENGTH: usize = 300;
 /// The level of a line is among this many words at its start.
@@ -263,4 +264,40 @@ pub fn count_error(counts: &mut ErrorCounts, line: &str) {
     };
     counts.rejected_inputs += usize::from(symptom.is_about_input());
     counts.unreachable_brokers += usize::from(symptom == Symptom::UnreachableBroker);
+}
+
+/// Removes the fields such as `failed=0` and `"error": null` from a line.
+fn without_unset_fields(line: &str) -> String {
+    let joined = line.replace("\": ", "=").replace("\":", "=").replace("': ", "=");
+    let words = joined.split_inclusive([' ', ',']).filter(|word| {
+        let value = word
+            .rsplit_once('=')
+            .map(|(_, value)| value.trim_matches([' ', ',', ';', '"', '\'', '}', ')']));
+        !value.is_some_and(|value| EMPTY_VALUES.contains(&value.to_ascii_lowercase().as_str()))
+    });
+    words.collect()
+}
+
+/// Returns whether one line of a log reports an error.
+pub fn reports_error(line: &str) -> bool {
+    application_error(&[line]).is_some()
+        && (json_object(line).is_some()
+            || application_error(&[&without_unset_fields(line)]).is_some())
+}
+
+/// Returns whether a line has a log level. Data may have a word such as `error` too, so in plain
+/// text it must be in capitals or follow `level=`.
+pub fn has_log_level(line: &str) -> bool {
+    if let Some(object) = json_object(line) {
+        return LEVEL_KEYS
+            .iter()
+            .any(|key| member(&object, key).and_then(Level::of_json).is_some())
+            && !json_text(&object).is_empty();
+    }
+    let words =
+        line.split(|character: char| !character.is_alphabetic()).filter(|word| !word.is_empty());
+    words.take(LEVEL_WORDS).any(|word| {
+        Level::parse(word).is_some()
+            && (!word.contains(char::is_lowercase) || line.contains(&format!("level={word}")))
+    })
 }

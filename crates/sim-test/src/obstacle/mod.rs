@@ -17,9 +17,9 @@ use std::fmt::{self, Display, Formatter};
 use seedlog::time::Instant;
 
 use self::log::LoggedError;
-pub use self::log::{application_error, count_error};
+pub use self::log::{application_error, count_error, has_log_level, reports_error};
 pub use self::project::Project;
-pub use self::servers::{instance_conflict, unused_dependency};
+pub use self::servers::{failed_login, instance_conflict, unused_dependency};
 use self::step::Given;
 pub use self::step::{Setting, Step};
 use self::symptom::Symptom;
@@ -197,6 +197,7 @@ impl Facts<'_> {
     fn advice(&self) -> Advice {
         self.uncleared_sink()
             .or_else(|| self.logged_problem())
+            .or_else(|| self.failing_check())
             .or_else(|| self.http_input())
             .or_else(|| self.unreachable_server())
             .or_else(|| self.other_topic())
@@ -210,6 +211,17 @@ impl Facts<'_> {
         let is_unstarted =
             self.run.history.events.is_empty() && matches!(self.run.end, End::Stalled(_));
         (is_unstarted && self.test.spec.check.is_some()).then(|| self.shared_state(None))
+    }
+
+    fn failing_check(&self) -> Option<Advice> {
+        let check = self.run.history.checks.last().filter(|check| check.failure.is_some())?;
+        let text = if check.may_be_broken() {
+            "the check could not run, so it says nothing about the data; fix that command"
+        } else {
+            "the check never passed, and may not have run; for wrong data, it must exit with code 1"
+        };
+        (check.may_be_broken() || check.exit_code != Some(1))
+            .then(|| ObstacleKind::Unknown.with(Step::plain(text)))
     }
 
     fn shared_state(&self, files: Option<&str>) -> Advice {

@@ -4,13 +4,14 @@ use seedlog::ids::TopicName;
 use seedlog::message::Api;
 
 use super::{Advice, Facts, ObstacleKind, Step, Symptom};
-use crate::verdict::is_dead_letter_name;
+use crate::rules::Rule;
 
 /// Returns whether a topic is neither a source of inputs nor a place for results.
 fn is_auxiliary(topic: &str) -> bool {
     topic.starts_with('_')
-        || is_dead_letter_name(topic)
-        || ["changelog", "repartition", "retry"].iter().any(|word| topic.contains(word))
+        || Rule::DeadLetterName.matches(topic)
+        || Rule::StateTopic.matches(topic)
+        || Rule::RetryName.matches(topic)
 }
 
 impl Facts<'_> {
@@ -132,7 +133,7 @@ impl Facts<'_> {
 
     pub(super) fn ignored_input(&self) -> Option<Advice> {
         let history = &self.run.history;
-        let outputs = self.test.outputs.iter().filter(|topic| !is_dead_letter_name(topic));
+        let outputs = self.test.outputs.iter().filter(|topic| !Rule::DeadLetterName.matches(topic));
         if !self.has_read()
             || history.inputs.iter().any(|trace| trace.has_rows())
             || outputs.clone().any(|topic| history.has_tokens(topic))

@@ -1,12 +1,14 @@
 //! The rules about addresses, ports, variables and dependencies.
 
 use seedlog_logins::LoginFailure;
+use seedlog_sim_judge::trial::{FailedLogin, LoginProblem};
 use seedlog_stores::{PRODUCTS, Product};
 
 use super::project::placeholder;
 use super::symptom::{Symptom, ports, variables};
 use super::{Advice, Facts, Given, Obstacle, ObstacleKind, Setting, Step};
-use crate::history::{ConnectionAttempt, ConnectionOutcome, ServerKind};
+use crate::history::ConnectionOutcome;
+use crate::network::{ConnectionAttempt, ServerKind};
 use crate::spec::{Test, Transport};
 use crate::trial::{End, Finished};
 
@@ -81,8 +83,19 @@ impl Facts<'_> {
     /// Describes a connection whose failure the test itself has seen.
     pub(super) fn failed_connection(&self) -> Option<Obstacle> {
         let refused = self.run.history.connections.iter().filter(|attempt| attempt.is_obstacle());
-        let attempt = refused.min_by_key(|attempt| !matches!(attempt.kind, ServerKind::Store(_)));
-        if let Some(attempt) = attempt {
+        if let Some(direct) = refused.clone().find(|connection| !connection.is_isolated) {
+            let step = Step::plain(direct.advice());
+            return Some(Obstacle {
+                kind: ObstacleKind::MissingServer,
+                seen: direct.refusal(),
+                error: None,
+                step,
+            });
+        }
+        let attempt = refused
+            .map(ConnectionAttempt::of)
+            .min_by_key(|attempt| !matches!(attempt.kind, ServerKind::Store(_)));
+        if let Some(attempt) = &attempt {
             let waiver = format!("{}=ignore", attempt.to);
             let waiver = self.given.suggest("if it is not an output", "hosts", &waiver);
             return Some(Obstacle {
@@ -93,8 +106,8 @@ impl Facts<'_> {
             });
         }
         if let Some(failure) = &self.run.observations.login_failure {
-            let step = self.login_step(failure);
-            let seen = failure.to_string();
+            let step = self.login_step(failure.problem);
+            let seen = failure.description.clone();
             return Some(Obstacle { kind: ObstacleKind::Protocol, seen, error: None, step });
         }
         let problem = self.run.observations.problems.first()?;
@@ -106,19 +119,19 @@ impl Facts<'_> {
         })
     }
 
-    fn login_step(&self, failure: &LoginFailure) -> Step {
-        match failure {
-            LoginFailure::RejectedCertificate | LoginFailure::ClosedAfterCertificate => {
+    fn login_step(&self, problem: LoginProblem) -> Step {
+        match problem {
+            LoginProblem::Certificate => {
                 let text = "make it trust {tls-ca} (ssl.ca.location in librdkafka), or \
                             {tls-truststore} in Java";
                 Step::plain(text)
                     .otherwise(isolate(&self.given, "if it uses the system's authorities"))
             }
-            LoginFailure::Handshake(_) => Step::plain("let it use TLS 1.2 or 1.3 with ECDSA"),
-            LoginFailure::UnsupportedMechanism(_) | LoginFailure::InvalidLogin => {
+            LoginProblem::Handshake => Step::plain("let it use TLS 1.2 or 1.3 with ECDSA"),
+            LoginProblem::Mechanism => {
                 Step::plain("let it use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")
             }
-            LoginFailure::UnknownPassword(_) => (self.given)
+            LoginProblem::Password => (self.given)
                 .suggest("to let it log in", "scram-password", "VALUE")
                 .unwrap_or_else(|| Step::plain("give the test the password that it really uses")),
         }
@@ -136,7 +149,7 @@ impl Facts<'_> {
             ServerKind::Store(product) if self.has_store(product) => vec![host(product.option)],
             ServerKind::Store(product) => vec![Setting::new(product.option, "")],
             ServerKind::Http | ServerKind::Tls => vec![Setting::new("http", &name), host(&name)],
-            ServerKind::Other(_) | ServerKind::Unknown | _ => {
+            ServerKind::Other(_) | ServerKind::Unknown => {
                 vec![Setting::new("tcp", format!("{name}=localhost:PORT")), host(&name)]
             }
         };
@@ -239,7 +252,10 @@ impl Facts<'_> {
                     && (is_named || self.symptom() == Some(Symptom::Unreachable))
             })?;
             let purpose = format!("{attempt} was refused; if it cannot start without that");
-            return Some(ObstacleKind::MissingServer.with(self.add_server(attempt, &purpose)));
+            return Some(
+                ObstacleKind::MissingServer
+                    .with(self.add_server(&ConnectionAttempt::of(attempt), &purpose)),
+            );
         }
         if self.symptom() == Some(Symptom::Unreachable) {
             let step = isolate(&self.given, "to see which servers it needs")?;
@@ -295,4 +311,18 @@ impl Facts<'_> {
         };
         Some(ObstacleKind::Unknown.with(Step::plain(text)))
     }
+}
+
+pub fn failed_login(failure: &LoginFailure) -> FailedLogin {
+    let problem = match failure {
+        LoginFailure::RejectedCertificate | LoginFailure::ClosedAfterCertificate => {
+            LoginProblem::Certificate
+        }
+        LoginFailure::Handshake(_) => LoginProblem::Handshake,
+        LoginFailure::UnsupportedMechanism(_) | LoginFailure::InvalidLogin => {
+            LoginProblem::Mechanism
+        }
+        LoginFailure::UnknownPassword(_) => LoginProblem::Password,
+    };
+    FailedLogin { problem, description: failure.to_string() }
 }

@@ -51,6 +51,7 @@ fn run_with(line: &str, has_read: bool) -> Finished {
     trace.submission = Some(Submission::Pending);
     history.inputs.extend(has_read.then_some(trace));
     Finished {
+        id: 0,
         history,
         rounds: Vec::new(),
         settled: 0,

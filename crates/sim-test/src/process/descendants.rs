@@ -9,19 +9,20 @@ use std::fs::{self, DirEntry};
 use std::io::{self, BufRead as _, BufReader};
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::{DirEntryExt as _, PermissionsExt as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nix::unistd::Pid;
-use seedlog_clock::Clock;
+use seedlog_clock::{Clock, Observer};
 
 use super::lock;
 
 /// The number of marks of one workspace. They differ in their last seven digits.
 const MAX_TAGS: u64 = 10_000_000;
+const MAX_SALT: u64 = 100_000;
 /// The unit of the times in `/proc/PID/stat`.
 const TICK_MILLIS: u64 = 10;
 const TCP_ESTABLISHED: &str = "01";
@@ -72,7 +73,7 @@ impl Tracker {
     pub fn new(salt: u32) -> Tracker {
         static CREATED: AtomicU64 = AtomicU64::new(0);
         let salt = (u64::from(salt) + CREATED.fetch_add(1, Ordering::Relaxed)) % 99_991;
-        let prefix = (1_000_000 + u64::from(std::process::id())) * 100_000 + salt;
+        let prefix = own_prefix() * MAX_SALT + salt;
         Tracker { prefix, started: AtomicU64::new(0), tags: Mutex::default() }
     }
 
@@ -82,13 +83,21 @@ impl Tracker {
     }
 
     /// Starts a command with a new mark.
-    pub fn spawn(&self, command: &mut Command, clock: &Clock) -> io::Result<Spawned> {
+    pub fn spawn(
+        &self,
+        command: &mut Command,
+        clock: &Clock,
+        observer: Option<Arc<dyn Observer>>,
+    ) -> io::Result<Spawned> {
         let number = self.started.fetch_add(1, Ordering::Relaxed) % MAX_TAGS;
         let tag = ProcessTag(self.prefix * MAX_TAGS + number);
         let _spawning = lock(&SPAWNING);
         let previous = replace_limit(tag.0);
         let is_marked = ProcessTag::of(Pid::this()) == Some(tag);
-        let child = clock.spawn(command);
+        let child = match observer {
+            Some(observer) => clock.spawn_observed(command, observer),
+            None => clock.spawn(command),
+        };
         if let Some(previous) = previous {
             replace_limit(previous);
         }
@@ -220,7 +229,36 @@ pub fn listening_ports(processes: &[Process]) -> BTreeSet<u16> {
     sockets(processes, &[TCP_LISTEN]).iter().map(|socket| socket.local.port()).collect()
 }
 
+/// Returns the digits that the marks of all trackers of this process start with.
+fn own_prefix() -> u64 {
+    1_000_000 + u64::from(std::process::id())
+}
+
+/// A server on this machine.
+pub struct LocalServer {
+    /// It is empty for a process of another user.
+    pub program: String,
+}
+
+/// Returns the server at a port, unless it is this process or one of its commands.
+pub fn other_server(port: u16) -> Option<LocalServer> {
+    let listener =
+        || all_sockets(&[TCP_LISTEN]).into_iter().find(|socket| socket.local.port() == port);
+    let inode = listener()?.inode;
+    let others = entries("/proc").filter_map(|entry| number_of(&entry).map(Pid::from_raw));
+    let mut ids = [Pid::this()].into_iter().chain(others);
+    let Some(owner) = ids.find(|id| socket_inodes(Process::read(*id).as_slice()).contains(&inode))
+    else {
+        return (listener()?.inode == inode).then(|| LocalServer { program: String::new() });
+    };
+    let is_command =
+        ProcessTag::of(owner).is_some_and(|tag| tag.0 / MAX_TAGS / MAX_SALT == own_prefix());
+    let program = fs::read_to_string(format!("/proc/{owner}/comm")).ok()?;
+    (owner != Pid::this() && !is_command).then_some(LocalServer { program })
+}
+
 struct Socket {
+    inode: u32,
     local: SocketAddr,
     remote: SocketAddr,
 }
@@ -239,6 +277,12 @@ fn sockets(processes: &[Process], states: &[&str]) -> Vec<Socket> {
     if inodes.is_empty() {
         return Vec::new();
     }
+    let mut sockets = all_sockets(states);
+    sockets.retain(|socket| inodes.contains(&socket.inode));
+    sockets
+}
+
+fn all_sockets(states: &[&str]) -> Vec<Socket> {
     let mut sockets = Vec::new();
     for table in ["/proc/net/tcp", "/proc/net/tcp6"] {
         let Ok(file) = fs::File::open(table) else { continue };
@@ -249,11 +293,11 @@ fn sockets(processes: &[Process], states: &[&str]) -> Vec<Socket> {
             if states == [TCP_LISTEN] && fields.get(3) != Some(&TCP_LISTEN) {
                 break;
             } else if let [_, local, remote, state, _, _, _, _, _, inode, ..] = fields[..]
-                && inode.parse().is_ok_and(|inode| inodes.contains(&inode))
+                && let Ok(inode) = inode.parse()
                 && states.contains(&state)
                 && let (Some(local), Some(remote)) = (parse_address(local), parse_address(remote))
             {
-                sockets.push(Socket { local, remote });
+                sockets.push(Socket { inode, local, remote });
             }
         }
     }
@@ -281,15 +325,19 @@ pub fn written_files(processes: &[Process]) -> Vec<PathBuf> {
         // The permissions of the link are the access mode of the descriptor.
         let is_written = descriptor.metadata().is_ok_and(|it| it.permissions().mode() & 0o200 != 0);
         let Ok(file) = fs::read_link(descriptor.path()) else { continue };
-        // Every JVM writes its counters to a file of its own, and ignores `java.io.tmpdir` for it.
-        // Every `npm start` writes a log of its own.
-        let is_internal = file.starts_with("/proc")
-            || file.starts_with("/sys")
-            || file.to_string_lossy().contains("/.npm/_logs/")
-            || file.to_string_lossy().contains("/hsperfdata_");
-        if is_written && !is_internal && file.is_absolute() && file.is_file() {
+
+        if is_written && !is_internal_file(&file) && file.is_absolute() && file.is_file() {
             files.insert(file);
         }
     }
     files.into_iter().collect()
+}
+
+/// Returns whether a file belongs to the system or to a runtime. Every JVM writes its counters to a
+/// file of its own, every `npm start` writes a log, and Python caches its bytecode.
+pub fn is_internal_file(file: &Path) -> bool {
+    let text = file.to_string_lossy();
+    let is_virtual = ["/proc", "/sys", "/dev"].iter().any(|root| file.starts_with(root));
+    (is_virtual && !file.starts_with("/dev/shm"))
+        || ["/.npm/_logs/", "/hsperfdata_", "/__pycache__/"].iter().any(|part| text.contains(part))
 }

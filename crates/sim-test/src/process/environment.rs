@@ -73,6 +73,9 @@ const PROXY_VARIABLES: &[&str] = &["http_proxy", "https_proxy", "all_proxy", "gr
 #[derive(Clone, Default)]
 pub struct Parameters {
     pub clock: seedlog_clock::Clock,
+    pub observer: Option<Arc<dyn seedlog_clock::Observer>>,
+    /// The variables of `--env-file`.
+    pub file_variables: BTreeMap<String, String>,
     /// The private network of `--isolate`.
     pub network: Option<Arc<Network>>,
     /// The placeholders and the variables for TLS.
@@ -140,13 +143,15 @@ impl Parameters {
             }
             _ => {
                 let known = self.dependencies.get(name).or(self.trust.placeholders.get(name));
-                known.cloned().or_else(|| variable(name))
+                let in_file = || self.file_variables.get(name.strip_prefix("env:")?);
+                known.or_else(in_file).cloned().or_else(|| variable(name))
             }
         }
     }
 
     /// Sets the environment of a command.
     pub(super) fn export(&self, command: &mut Command, test: &Test) -> Result<(), ProcessError> {
+        command.envs(&self.file_variables);
         for (name, _) in std::env::vars_os() {
             if is_spring_alias(&name.to_string_lossy()) {
                 command.env(name, &self.bootstrap);

@@ -7,10 +7,11 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use seedlog_clock::Clock;
+use seedlog_sim_judge::tokens::may_have_token;
 
 use super::lock;
 use crate::history::ErrorCounts;
-use crate::obstacle::count_error;
+use crate::obstacle::{count_error, reports_error};
 use crate::secrets::{Redacted, Secrets};
 
 /// A log keeps its start, which shows the configuration, and its end, which shows the failure.
@@ -38,6 +39,9 @@ struct Line {
 struct Lines {
     first: Vec<Line>,
     errors: ErrorCounts,
+    /// The errors that may have a token, also those among the omitted lines.
+    input_errors: Vec<String>,
+    examined: u64,
     omitted: u64,
     last: VecDeque<Line>,
 }
@@ -87,6 +91,12 @@ impl Log {
         if lines.omitted < MAX_EXAMINED {
             count_error(&mut lines.errors, &line.text);
         }
+        if lines.examined < MAX_EXAMINED && may_have_token(&line.text) {
+            lines.examined += 1;
+            if reports_error(&line.text) {
+                lines.input_errors.push(line.text.to_string());
+            }
+        }
         if lines.first.len() < FIRST_LINES {
             lines.first.push(line);
             return;
@@ -96,6 +106,10 @@ impl Log {
             lines.last.pop_front();
             lines.omitted += 1;
         }
+    }
+
+    pub fn input_errors(&self) -> Vec<String> {
+        lock(&self.lines).input_errors.clone()
     }
 
     pub fn errors(&self) -> ErrorCounts {

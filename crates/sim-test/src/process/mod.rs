@@ -29,8 +29,9 @@ use nix::sys::signal::Signal;
 pub use seedlog_clock::lock;
 use tokio::signal::unix::{SignalKind, signal};
 
-pub use self::addresses::Endpoint;
+pub use self::addresses::{Endpoint, Host};
 use self::descendants::Tracker;
+pub use self::descendants::{is_internal_file, other_server};
 pub use self::environment::{Parameters, preset_variables, with_variables};
 use self::error::CommandFailure;
 pub use self::error::ProcessError;
@@ -180,6 +181,7 @@ impl Workspace {
         }
         let clock =
             launch.parameters.map(|parameters| parameters.clock.clone()).unwrap_or_default();
+        let observer = launch.parameters.and_then(|parameters| parameters.observer.clone());
         let spawn = move || -> io::Result<_> {
             if let Some(path) = launch.parameters.and_then(|it| it.stdin.as_ref()) {
                 command.stdin(std::fs::File::open(path)?);
@@ -190,7 +192,8 @@ impl Workspace {
             }
             let (reader, writer) = io::pipe()?;
             let stdout = if launch.captures { Stdio::piped() } else { writer.try_clone()?.into() };
-            let spawned = self.tracker.spawn(command.stdout(stdout).stderr(writer), &clock)?;
+            let spawned =
+                self.tracker.spawn(command.stdout(stdout).stderr(writer), &clock, observer)?;
             // This closes the writing end of the pipe in this process.
             drop(command);
             Ok(Group::new(self, spawned, reader, test.secrets.clone(), clock))

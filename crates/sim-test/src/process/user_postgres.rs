@@ -27,7 +27,7 @@ pub struct DirectAddress {
 }
 
 /// The server of `--postgres URL`, or with `--postgres FILE` any that the user seems to have.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct UserPostgres {
     endpoints: Vec<Endpoint>,
     /// The servers of `--ignore-call`, `--tcp` and `--http`.

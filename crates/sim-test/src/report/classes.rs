@@ -10,12 +10,11 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use strum::VariantArray as _;
 
-use super::Row;
+use super::{Row, Settings};
 use crate::claim::{Claim, Kind};
 use crate::coverage::Status;
 use crate::fault::Class;
 use crate::search::{Measurement, Results, Undecided};
-use crate::spec::Test;
 use crate::trial::Miss;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -55,7 +54,7 @@ struct Summary {
 }
 
 impl Summary {
-    fn new(test: &Test, results: &Results, class: Class) -> Summary {
+    fn new(test: &Settings, results: &Results, class: Class) -> Summary {
         let mut planned = 0;
         let mut covered = 0;
         let mut missing = 0;
@@ -148,7 +147,7 @@ pub struct ClassTable {
 }
 
 impl ClassTable {
-    pub fn new(test: &Test, results: &Results) -> ClassTable {
+    pub fn new(test: &Settings, results: &Results) -> ClassTable {
         let classes = Class::VARIANTS.iter().filter(|_| results.has_plan);
         let summaries = classes.map(|class| Summary::new(test, results, *class)).collect();
         ClassTable { summaries, claims: test.claims.clone() }

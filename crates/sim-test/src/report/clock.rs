@@ -3,23 +3,22 @@
 use seedlog::time::millis;
 use serde_json::{Value, json};
 
-use super::Row;
+use super::{Row, Settings};
 use crate::fault::Class;
 use crate::history::describe_duration;
 use crate::search::Results;
-use crate::spec::Test;
 
 /// Returns the servers whose clock differs from the application's.
-fn outside_servers(test: &Test, results: &Results) -> Vec<String> {
+fn outside_servers(test: &Settings, results: &Results) -> Vec<String> {
     if !results.clock.is_simulated() {
         return Vec::new();
     }
-    let mut names = test.outside_servers();
+    let mut names = test.outside_servers.clone();
     names.extend(results.times.outside_servers.iter().map(ToString::to_string));
     names
 }
 
-pub fn rows(test: &Test, results: &Results) -> Vec<Row> {
+pub fn rows(test: &Settings, results: &Results) -> Vec<Row> {
     let times = &results.times;
     if results.baseline.is_none() {
         return Vec::new();
@@ -59,7 +58,7 @@ pub fn rows(test: &Test, results: &Results) -> Vec<Row> {
     rows
 }
 
-pub fn json(test: &Test, results: &Results) -> Value {
+pub fn json(test: &Settings, results: &Results) -> Value {
     let times = &results.times;
     json!({
         "kind": results.clock,

@@ -6,6 +6,7 @@ mod clock;
 mod network;
 mod page;
 mod rows;
+mod settings;
 mod stores;
 #[cfg(test)]
 mod tests;
@@ -23,7 +24,6 @@ use crate::claim::Kind;
 use crate::clock::Schedule;
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, outline};
-use crate::discovery::TopicChoice;
 use crate::fault::{Class, Fault, describe_all};
 use crate::history::describe_duration;
 use crate::search::{Finding, Reruns, Results, SearchError};
@@ -36,6 +36,7 @@ pub use rows::{
     describe_baseline, describe_requests, describe_rounds, main_fault, undecided_by_coverage,
     undecided_by_judgment,
 };
+pub use settings::Settings;
 
 /// The number of log lines in the text of an undecided test.
 const LAST_LINES: usize = 10;
@@ -57,7 +58,7 @@ struct Totals {
 }
 
 impl Totals {
-    fn new(test: &Test, results: &Results, time: Duration) -> Totals {
+    fn new(test: &Settings, results: &Results, time: Duration) -> Totals {
         let classes = ClassTable::new(test, results);
         let outputs = results.baseline.iter().flat_map(|baseline| &baseline.judged);
         let doubts = results.undecided.iter().map(|undecided| undecided.reason.clone());
@@ -67,10 +68,11 @@ impl Totals {
             "writes": writes::json(results),
             "stores": stores::json(test, results),
             "network": network::json(test, results),
-            "topics": results.topics.as_ref().map(TopicChoice::json),
+            "topics": results.topics.as_ref().and_then(|topics| topics.json.parse::<Value>().ok()),
+            "model": writes::model(results),
             "doubts": doubts.collect::<Value>(),
             "clock": clock::json(test, results),
-            "kafka": test.kafka.as_ref().map(|kafka| &kafka.bootstrap),
+            "kafka": test.kafka,
             "classes": classes.json(),
         })));
         Totals { json, grid: page::grid(results), classes }
@@ -104,18 +106,19 @@ pub struct Outcome {
     shows_trial: bool,
     facts: Vec<Fact>,
     finding: Option<Finding>,
+    name: String,
+    undeclared_servers: Vec<String>,
     inputs: Vec<String>,
     dependencies: Vec<String>,
     /// What follows the replay file in the command that repeats the trial.
     rerun_options: String,
-    replay_path: Option<String>,
-    log_path: Option<String>,
+    pub(crate) replay_path: Option<String>,
+    pub(crate) log_path: Option<String>,
     totals: Totals,
 }
 
 impl Outcome {
-    fn plain(test: &Test, verdict: Verdict, summary: String) -> Outcome {
-        let stores = test.products().map(|product| product.name.into());
+    fn plain(test: &Settings, verdict: Verdict, summary: String) -> Outcome {
         Outcome {
             verdict,
             summary,
@@ -131,11 +134,11 @@ impl Outcome {
             shows_trial: false,
             facts: Vec::new(),
             finding: None,
-            inputs: test.origins().iter().map(ToString::to_string).collect(),
-            dependencies: stores
-                .chain(test.services.iter().map(|it| it.name.to_string()))
-                .collect(),
-            rerun_options: test.rerun_options(),
+            name: test.name.clone(),
+            undeclared_servers: Vec::new(),
+            inputs: test.origins.clone(),
+            dependencies: [&test.stores[..], &test.services].concat(),
+            rerun_options: test.rerun_options.clone(),
             replay_path: None,
             log_path: None,
             totals: Totals::default(),
@@ -145,7 +148,7 @@ impl Outcome {
     /// Adds the timeline, the log and the replay file of a trial.
     fn with_trial(
         mut self,
-        test: &Test,
+        test: &Settings,
         trial: &Finished,
         faults: &[Fault],
         facts: Vec<Fact>,
@@ -154,18 +157,18 @@ impl Outcome {
         self.steps = facts.iter().map(note).collect();
         self.facts = facts;
         self.log = trial.log.clone();
-        self.replay = Some(test.replay_file(faults, trial.history.schedule));
+        self.replay = test.replay_file(faults, trial.history.schedule);
         self.shows_trial = self.verdict != Verdict::Held;
         self
     }
 
-    fn with_round(self, test: &Test, example: &Example) -> Outcome {
+    fn with_round(self, test: &Settings, example: &Example) -> Outcome {
         let mut facts = outline(&example.trial.history, example.time());
         facts.truncate(LAST_LINES);
         self.with_trial(test, &example.trial, example.faults(), facts)
     }
 
-    fn of_finding(test: &Test, finding: &Finding) -> Outcome {
+    fn of_finding(test: &Settings, finding: &Finding) -> Outcome {
         let Finding { diagnosis, trial, faults, reruns, .. } = finding;
         let Diagnosis { violation, summary, cause, software, library, timeline, .. } = diagnosis;
         let Reruns { count, reproduced, without_result, .. } = *reruns;
@@ -214,7 +217,7 @@ impl Outcome {
         outcome
     }
 
-    fn held(test: &Test, results: &Results, is_replay: bool) -> Outcome {
+    fn held(test: &Settings, results: &Results, is_replay: bool) -> Outcome {
         let Results { coverage, baseline, sample, .. } = results;
         let mut claims: Vec<String> = test.claims.iter().map(ToString::to_string).collect();
         if baseline.as_ref().is_some_and(|it| it.is_check_only()) {
@@ -224,7 +227,7 @@ impl Outcome {
                 .iter()
                 .filter(|claim| matches!(claim.kind, Kind::Changed | Kind::Stuck));
             claims = judged.map(ToString::to_string).collect();
-            claims.extend(test.spec.check.as_ref().map(|_| "the check passes".into()));
+            claims.extend(test.has_check.then(|| "the check passes".into()));
         }
         let trials =
             counted(coverage.trials - coverage.stalled_trials.min(coverage.trials), "trial");
@@ -234,17 +237,17 @@ impl Outcome {
         }
         let faults = coverage.entries.iter().filter(|it| it.status.is_covered()).count();
         let _ = write!(summary, " with {}", counted(number(faults), "fault"));
-        if test.names_classes() {
+        if test.names_classes {
             let _ = write!(summary, " ({})", ClassTable::new(test, results).held());
         }
-        if !test.options.skip.is_empty() {
-            let _ = write!(summary, ", except for {}", test.options.skip.join(", "));
+        if !test.skip.is_empty() {
+            let _ = write!(summary, ", except for {}", test.skip.join(", "));
         }
         Outcome::plain(test, Verdict::Held, summary)
     }
 
     /// Returns the trials that did not decide the verdict, but need debugging.
-    fn debug_outcomes(test: &Test, coverage: &Coverage, shows_stall: bool) -> Vec<Outcome> {
+    fn debug_outcomes(test: &Settings, coverage: &Coverage, shows_stall: bool) -> Vec<Outcome> {
         let note = |label, summary, example| Outcome {
             label,
             ..Outcome::plain(test, Verdict::Undecided, summary).with_round(test, example)
@@ -277,6 +280,19 @@ impl Outcome {
         is_replay: bool,
         time: Duration,
     ) -> Result<Outcome, SearchError> {
+        if let Some(recorder) = &test.recorder {
+            recorder.add_search(test, &results, is_replay, time);
+        }
+        Outcome::of_results(&Settings::of(test), results, is_replay, time)
+    }
+
+    pub(crate) fn of_results(
+        test: &Settings,
+        mut results: Results,
+        is_replay: bool,
+        time: Duration,
+    ) -> Result<Outcome, SearchError> {
+        results.conclude(test);
         let Results { coverage, findings, undecided, sample, .. } = &results;
         let (mut outcome, trial) = match (findings.first(), undecided.first()) {
             (Some(finding), _) => (Outcome::of_finding(test, finding), Some(&finding.trial)),
@@ -290,14 +306,14 @@ impl Outcome {
                         let mut outcome = outcome.with_round(test, example);
                         if !first.faults.is_empty() {
                             let schedule = example.trial.history.schedule;
-                            outcome.replay = Some(test.replay_file(&first.faults, schedule));
+                            outcome.replay = test.replay_file(&first.faults, schedule);
                         }
                         (outcome, Some(&example.trial))
                     }
                     None => {
                         let trial = sample.as_ref().map(|it| &it.trial);
-                        outcome.replay =
-                            trial.map(|_| test.replay_file(&first.faults, Schedule::Overlapping));
+                        outcome.replay = trial
+                            .and_then(|_| test.replay_file(&first.faults, Schedule::Overlapping));
                         outcome.log = trial.map(|it| it.log.clone()).unwrap_or_default();
                         (outcome, trial)
                     }
@@ -307,12 +323,19 @@ impl Outcome {
                 (Outcome::held(test, &results, is_replay), sample.as_ref().map(|it| &it.trial))
             }
         };
+        let refused = network::attempts(&results)
+            .into_iter()
+            .filter(|attempt| attempt.is_obstacle() && !attempt.is_isolated);
+        outcome
+            .undeclared_servers
+            .extend(refused.filter(|_| findings.is_empty()).map(|attempt| attempt.to.to_string()));
+        outcome.undeclared_servers.dedup();
         outcome.totals = Totals::new(test, &results, time);
         outcome.rows.extend(outcome.totals.classes.left_out());
-        let topics = results.topics.as_ref().and_then(TopicChoice::summary);
+        let topics = results.topics.as_ref().and_then(|topics| topics.summary.clone());
         outcome.rows.extend(topics.map(|text| ("topics", text)));
         outcome.rows.extend(rows::overview(test, &results));
-        if findings.is_empty() || test.options.keep_going {
+        if findings.is_empty() || test.keep_going {
             let others = undecided.iter().skip(usize::from(findings.is_empty()));
             outcome.rows.extend(others.map(|it| ("missed", it.reason.clone())));
             outcome.rows.extend(outcome.totals.classes.incomplete(results.has_doubts));
@@ -329,6 +352,18 @@ impl Outcome {
                 Some(recording::replay(path, true).map_err(SearchError::Recording)?.session);
         }
         Ok(outcome)
+    }
+
+    /// Returns the name of the application.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Returns the refused servers that have left it undecided, as `--ignore-call` takes them.
+    #[must_use]
+    pub fn undeclared_servers(&self) -> &[String] {
+        &self.undeclared_servers
     }
 
     /// Adds the files that were written for its trial.

@@ -1,16 +1,15 @@
-//! Lists the addresses that isolated commands have tried.
+//! Lists the addresses that commands have tried, apart from those of placeholders.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::Row;
-use crate::history::{ConnectionAttempt, ConnectionOutcome};
+use super::{Row, Settings};
+use crate::history::{Connection, ConnectionOutcome};
 use crate::search::Results;
-use crate::spec::Test;
 
 /// Returns the distinct attempts of all trials.
-fn attempts(results: &Results) -> Vec<ConnectionAttempt> {
+pub fn attempts(results: &Results) -> Vec<Connection> {
     let undecided = results.undecided.iter().filter_map(|undecided| undecided.example.as_ref());
     let trials = results.sample.iter().chain(undecided).map(|example| &example.trial);
     let trials = trials.chain(results.findings.iter().map(|finding| &finding.trial));
@@ -23,13 +22,20 @@ fn attempts(results: &Results) -> Vec<ConnectionAttempt> {
     all
 }
 
-pub fn rows(test: &Test, results: &Results) -> Vec<Row> {
+pub fn rows(test: &Settings, results: &Results) -> Vec<Row> {
     let mut groups: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for attempt in attempts(results) {
         let text = if attempt.is_obstacle() { attempt.to_string() } else { attempt.to.to_string() };
         groups.entry(attempt.outcome.to_string()).or_default().insert(text);
     }
-    if groups.is_empty() && test.options.isolate {
+    let normal = results.sample.as_ref().map(|example| &example.trial.observations.clock);
+    if !test.isolate && normal.is_some_and(|clock| !clock.is_traced) {
+        return vec![(
+            "missed",
+            "short connections to undeclared servers, because the application was not traced"
+                .into(),
+        )];
+    } else if groups.is_empty() && test.isolate {
         return vec![("network", "isolated".into())];
     }
     let texts = groups
@@ -38,11 +44,16 @@ pub fn rows(test: &Test, results: &Results) -> Vec<Row> {
     texts.map(|text| ("network", text)).collect()
 }
 
-pub fn json(test: &Test, results: &Results) -> Value {
-    if test.options.isolate { attempts(results).iter().map(entry).collect() } else { Value::Null }
+pub fn json(test: &Settings, results: &Results) -> Value {
+    let attempts = attempts(results);
+    if test.isolate || !attempts.is_empty() {
+        attempts.iter().map(entry).collect()
+    } else {
+        Value::Null
+    }
 }
 
-fn entry(attempt: &ConnectionAttempt) -> Value {
+fn entry(attempt: &Connection) -> Value {
     let status = match attempt.outcome {
         ConnectionOutcome::Forwarded(_) => "forwarded",
         ConnectionOutcome::Exempt(_) => "exempt",
@@ -53,7 +64,7 @@ fn entry(attempt: &ConnectionAttempt) -> Value {
         "process": attempt.process,
         "host": attempt.to.host,
         "port": attempt.to.port,
-        "kind": attempt.kind.name(),
+        "kind": attempt.kind,
         "request": attempt.request.as_ref().map(|line| format!("{} {}", line.method, line.path)),
         "status": status,
         "detail": attempt.outcome.to_string(),

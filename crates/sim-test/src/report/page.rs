@@ -3,10 +3,11 @@
 use seedlog::time::{Instant, millis};
 use serde_json::{Value, json};
 
+use super::rows::describe_case;
 use super::{Outcome, Row};
 use crate::coverage::{Entry, Status};
 use crate::diagnosis::{Fact, FactKind};
-use crate::fault::{Class, describe_all};
+use crate::fault::Class;
 use crate::inputs::token;
 use crate::search::Results;
 use crate::trial::Note;
@@ -24,7 +25,7 @@ fn time(at: Instant) -> i64 {
 
 /// Returns one entry for each planned case.
 pub fn grid(results: &Results) -> Value {
-    let cell = |Entry { case, status, .. }: &Entry| {
+    let cell = |Entry { case, status, lacks_kill, .. }: &Entry| {
         // The fault that a case is about comes last, except for a kill after an early commit.
         let faults = case.faults.iter();
         let fault = faults.max_by_key(|fault| {
@@ -35,10 +36,11 @@ pub fn grid(results: &Results) -> Value {
         let result = if is_waiting && !is_needed { "untried" } else { status.key() };
         let request = (!fault.request.is_none()).then(|| fault.request.name());
         let topic = fault.call.as_ref().map(ToString::to_string).or(fault.topic.clone());
+        let faults = describe_case(case, *lacks_kill);
         Some(json!({
             "class": case.class(), "process": fault.process, "request": request, "topic": topic,
             "action": fault.action.name(), "result": result, "detail": status.detail(),
-            "description": format!("{} ({})", describe_all(&case.faults), case.position.text()),
+            "description": format!("{} ({})", faults, case.position.text()),
         }))
     };
     results.coverage.planned().filter_map(cell).collect()

@@ -7,14 +7,15 @@ use std::time::Duration;
 use seedlog_sim_run::delivery::{counted, thousands};
 use seedlog_sim_run::print::seconds;
 
-use super::{Row, number};
+use super::{Row, Settings, number};
 use crate::baseline::Baseline;
 use crate::call::TableName;
 use crate::claim::Kind;
 use crate::coverage::{Coverage, DeadEnd, Entry, Example, Status, UnknownWrite, round_at};
 use crate::fault::{Class, Fault, Target, describe_all};
 use crate::history::{Destination, describe_duration};
-use crate::roles::Role;
+use crate::model::Role;
+use crate::plan::Case;
 use crate::search::{Results, Undecided};
 use crate::spec::Test;
 use crate::trial::{End, Finished};
@@ -52,7 +53,7 @@ pub fn describe_baseline(baseline: &Baseline) -> String {
             (total, _) => format!("{} in {destination}", counted(number(total), "record")),
         });
     }
-    for (name, _) in baseline.roles.iter().filter(|(_, role)| **role == Role::State) {
+    for name in baseline.model.tables_with(Role::State) {
         if let Some(table) = baseline.history.table(name)
             && baseline.content.compares_table(name)
         {
@@ -79,6 +80,18 @@ pub fn describe_baseline(baseline: &Baseline) -> String {
     text
 }
 
+/// Describes the faults of a case. `lacks_kill` says that no commit was early.
+pub fn describe_case(case: &Case, lacks_kill: bool) -> String {
+    let others = Vec::from_iter(case.faults.iter().filter(|fault| !fault.is_optional()).cloned());
+    if !lacks_kill {
+        describe_all(&case.faults)
+    } else if others.is_empty() {
+        "a kill waited for an early commit".into()
+    } else {
+        format!("{} (no commit was early, so no kill followed)", describe_all(&others))
+    }
+}
+
 /// Describes each round of a trial in one line.
 pub fn describe_rounds(trial: &Finished, coverage: &Coverage) -> Vec<String> {
     let mut lines = Vec::new();
@@ -93,7 +106,7 @@ pub fn describe_rounds(trial: &Finished, coverage: &Coverage) -> Vec<String> {
         };
         let end = trial.rounds.get(index + 1).map_or(trial.ended, |next| next.started_at);
         let time = seconds(seedlog::time::millis(end.since(round.started_at)));
-        let faults = describe_all(&round.job.case.faults);
+        let faults = describe_case(&round.job.case, round.lacks_kill());
         lines.push(format!("{time:>8} round {}: {faults}: {}", index + 1, result.trim_end()));
     }
     lines
@@ -166,7 +179,24 @@ pub fn undecided_by_judgment(coverage: &Coverage) -> Option<Undecided> {
             ..Undecided::new(reason.clone())
         });
     }
-    let DeadEnd { topic, example } = coverage.dead_end.as_ref()?;
+    if let Some(example) = &coverage.failed_check {
+        let reason = format!(
+            "after {}, the check command {}; that proves no violation, because it could not run, \
+             or does not know which inputs have arrived",
+            describe_all(example.faults()),
+            example.trial.history.check_failure().unwrap_or("failed")
+        );
+        return Some(Undecided { example: Some(example.clone()), ..Undecided::new(reason) });
+    }
+    let DeadEnd { destination, example } = coverage.dead_end.as_ref()?;
+    let Some(topic) = destination.topic() else {
+        let reason = format!(
+            "after {}, inputs went to {destination} instead of their output, although no write \
+             for them had failed; look at how the application treats a redelivery",
+            describe_all(example.faults())
+        );
+        return Some(Undecided { example: Some(example.clone()), ..Undecided::new(reason) });
+    };
     let reason = format!(
         "after {}, inputs went to {topic}; the application read them from there, and wrote no \
          output; they are lost unless that is a dead-letter topic, in which case add it to \
@@ -196,7 +226,7 @@ pub fn by_request(coverage: &Coverage) -> BTreeMap<(&str, &'static str), FaultCo
 }
 
 /// Returns the rows that say what is normal and how much was tested.
-pub fn overview(test: &Test, results: &Results) -> Vec<Row> {
+pub fn overview(test: &Settings, results: &Results) -> Vec<Row> {
     let coverage = &results.coverage;
     let mut rows = Vec::new();
     rows.extend(results.baseline.as_ref().map(|it| ("normal", describe_baseline(it))));
@@ -214,6 +244,14 @@ pub fn overview(test: &Test, results: &Results) -> Vec<Row> {
                 "the values of fields that vary without faults, or that --ignore-field names";
             rows.push(("unjudged", format!("{text}: {}", fields.join(", "))));
         }
+    }
+    if let Some(baseline) = results.baseline.as_ref().filter(|_| results.has_fixed_check) {
+        let text = format!(
+            "any number of inputs but {}, because the check fails both with fewer and with more; \
+             let it read them from {{inputs}}",
+            baseline.count()
+        );
+        rows.push(("missed", text));
     }
     if let Some(path) = &results.shared_files {
         let text = format!("all trials write to {path}; if that is state, put it in {{dir}}");

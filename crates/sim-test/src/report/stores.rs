@@ -3,19 +3,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use seedlog_stores::Product;
+use seedlog_catalog::stores::StoreKind;
 use serde_json::{Value, json};
 
-use super::Row;
+use super::{Row, Settings};
 use crate::baseline::Baseline;
 use crate::call::TableName;
 use crate::expiry::deciding_expiries;
 use crate::fault::{Action, Fault};
 use crate::history::describe_duration;
 use crate::search::Results;
-use crate::spec::Test;
 
-pub fn rows(test: &Test, results: &Results) -> Vec<Row> {
+pub fn rows(test: &Settings, results: &Results) -> Vec<Row> {
     let mut rows = Vec::new();
     for product in test.products() {
         let gaps = not_tested(product, results);
@@ -26,13 +25,13 @@ pub fn rows(test: &Test, results: &Results) -> Vec<Row> {
     rows
 }
 
-pub fn json(test: &Test, results: &Results) -> Value {
+pub fn json(test: &Settings, results: &Results) -> Value {
     test.products()
         .map(|product| json!({ "name": product.name, "not_tested": not_tested(product, results) }))
         .collect()
 }
 
-fn not_tested(product: &Product, results: &Results) -> Vec<String> {
+fn not_tested(product: &StoreKind, results: &Results) -> Vec<String> {
     let Some(baseline) = &results.baseline else { return Vec::new() };
     let mut gaps: Vec<String> = product.not_tested.iter().map(ToString::to_string).collect();
     // A replay, and a search that stops at a finding, leave out most faults anyway.
@@ -74,7 +73,7 @@ fn longest(faults: &[&Fault], action: Action) -> Duration {
 }
 
 /// Says what a crash that no trial had would lose.
-fn describe_crash(product: &Product, baseline: &Baseline) -> String {
+fn describe_crash(product: &StoreKind, baseline: &Baseline) -> String {
     let history = &baseline.history;
     let mut risks: Vec<String> = (history.database.unlogged_tables.iter())
         .filter(|table| baseline.role(table).is_some())

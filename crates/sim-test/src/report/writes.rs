@@ -82,3 +82,10 @@ pub fn json(results: &Results) -> Value {
     });
     entries.collect()
 }
+
+pub fn model(results: &Results) -> Value {
+    let roles = results.baseline.iter().flat_map(|baseline| baseline.model.assignments());
+    roles
+        .map(|role| json!({ "name": role.subject, "role": role.role, "rule": role.rule.id() }))
+        .collect()
+}

@@ -7,6 +7,7 @@ use crate::call::CallError;
 use crate::history::Destination;
 use crate::inputs::Inputs;
 use crate::obstacle::{rejections, unused_dependency};
+use crate::process::lock;
 use crate::spec::{Framing, Test};
 use crate::trial::{Context, Finished};
 
@@ -113,7 +114,7 @@ impl Search<'_> {
             .run()
             .is_some_and(|it| !it.history.inputs.is_empty() || !test.preloads.is_empty());
         let (framing, text) = match first.inputs.guessed_framing() {
-            _ if first.has_output(test) || !has_inputs || !self.has_time() => {
+            _ if first.has_output(test) || !has_inputs || !self.may_adapt() => {
                 return Ok(vec![first]);
             }
             None => return Ok(vec![first]),
@@ -131,7 +132,7 @@ impl Search<'_> {
 
     /// Tries unique values in more ID fields if most inputs have no output.
     fn choose_ids(&self, first: Attempt) -> Result<Attempt, SearchError> {
-        if !first.has_few_outputs() || !self.has_time() {
+        if !first.has_few_outputs() || !self.may_adapt() {
             return Ok(first);
         }
         let Some(inputs) = first.inputs.with_unique_ids(self.context.test) else {
@@ -150,7 +151,7 @@ impl Search<'_> {
                 && history.calls_since_first_input().any(|call| !call.is_read())
         });
         let is_working = first.baseline.is_some() && first.failed_statements() == 0;
-        if is_working || !has_used_ids || !self.has_time() {
+        if is_working || !has_used_ids || !self.may_adapt() {
             return Ok(first);
         }
         (self.console.line)(
@@ -168,7 +169,7 @@ impl Search<'_> {
     /// Tries a fixed sequence if the application seems to need one.
     fn choose_times(&self, first: Attempt) -> Result<Attempt, SearchError> {
         let test = self.context.test;
-        let Some(run) = first.run().filter(|_| !first.inputs.is_fixed && self.has_time()) else {
+        let Some(run) = first.run().filter(|_| !first.inputs.is_fixed && self.may_adapt()) else {
             return Ok(first);
         };
         let seen = match shows_state(test, run) {
@@ -201,7 +202,9 @@ impl Search<'_> {
         let racing = |it: &Attempt| it.baseline.as_ref().map(|it| it.content.racing_totals());
         let mut test = self.context.test.clone();
         let has_several = test.processes.iter().any(|process| process.instances > Some(1));
-        let Some(total) = racing(&first).and_then(|mut all| all.pop()).filter(|_| has_several)
+        let Some(total) = racing(&first)
+            .and_then(|mut all| all.pop())
+            .filter(|_| has_several && self.may_adapt())
         else {
             return Ok(first);
         };
@@ -209,7 +212,14 @@ impl Search<'_> {
         test.processes.iter_mut().for_each(|process| process.instances = Some(1));
         let search = Search { context: &Context { test: &test, ..*self.context }, ..*self };
         let second = Attempt { jobs: first.jobs, ..search.try_inputs(first.inputs.clone())? };
-        Ok(if racing(&second).is_some_and(|all| all.is_empty()) { second } else { first })
+        if !racing(&second).is_some_and(|all| all.is_empty()) {
+            return Ok(first);
+        }
+        self.note_failure(format!(
+            "without faults, {total} differed between two runs with several instances, but not \
+             with one; if that is not a lost update, pass --ignore-field"
+        ));
+        Ok(second)
     }
 
     pub(super) fn adapt_inputs(&self) -> Result<Attempt, SearchError> {
@@ -217,6 +227,15 @@ impl Search<'_> {
         if first.run().is_some_and(lacks_server) {
             return Ok(first);
         }
+        let runs = lock(&self.monitor.normal_runs).clone();
+        let best = self.choose_form(first)?;
+        if best.baseline.is_none() {
+            self.find_random_loss(&runs);
+        }
+        Ok(best)
+    }
+
+    fn choose_form(&self, first: Attempt) -> Result<Attempt, SearchError> {
         let mut candidates = self.choose_framing(first)?;
         let timed = self.choose_times(self.choose_sequences(candidates.remove(0))?)?;
         let mut best = self.choose_instances(self.choose_ids(timed)?)?;

@@ -11,17 +11,14 @@ use super::scheduler::{self, Work};
 use super::shrink::has_workload;
 use super::{Finding, Monitor, Results, Search, SearchError, Undecided, lock, measure};
 use crate::baseline::Baseline;
-use crate::blind_spots::unjudged_order;
+use crate::blind_spots::{blind_spots, unjudged_order};
 use crate::claim::Kind;
 use crate::clock;
 use crate::coverage::{Coverage, Status};
 use crate::diagnosis::{Cause, Diagnosis};
 use crate::fault::{Action, Fault};
 use crate::plan::{Case, SLOW_START};
-use crate::report::{
-    ClassTable, describe_requests, describe_rounds, main_fault, number, undecided_by_coverage,
-    undecided_by_judgment,
-};
+use crate::report::{describe_requests, describe_rounds, main_fault, number};
 use crate::trial::{Context, Finished, Job, Miss, Schedule, State, run_with_faults};
 use crate::verdict::{Violation, judge};
 
@@ -244,7 +241,9 @@ impl Search<'_> {
         let speed =
             results.sample.as_ref().and_then(|normal| normal.trial.observations.clock.idle_speed);
         let reasons = self.doubts(baseline);
-        reasons.iter().for_each(|reason| (self.console.line)(&format!("warning: {reason}")));
+        for reason in blind_spots(baseline, &test.claims).iter().chain(&reasons) {
+            (self.console.line)(&format!("warning: {reason}"));
+        }
         let plan = self.plan(baseline, speed.unwrap_or(1));
         let deadline = self.deadline_for(&plan);
         let mut coverage = Coverage::new(plan);
@@ -299,15 +298,8 @@ impl Search<'_> {
             .iter()
             .for_each(|line| (self.console.detail)(line));
         doubts.extend(self.missing_commits(baseline, &results.coverage));
-        results.undecided.extend(undecided_by_judgment(&results.coverage));
         results.has_plan = true;
-        results.has_doubts = !doubts.is_empty() || !results.undecided.is_empty();
-        results.undecided.extend(undecided_by_coverage(&results.coverage));
-        results.undecided.extend(doubts.into_iter().map(Undecided::new));
-        // Another shard may have the essential faults of a class.
-        if results.undecided.is_empty() && test.names_classes() && test.shard.count == 1 {
-            results.undecided.extend(ClassTable::new(test, results).untested());
-        }
+        results.doubts = doubts;
     }
 
     /// Counts a finished trial, and returns its failures.
@@ -327,6 +319,7 @@ impl Search<'_> {
         let skipped = Vec::from_iter(found.extract_if(.., |suspect| self.is_skipped(suspect)));
         let mut coverage = lock(&exploration.coverage);
         coverage.add(baseline, claims, trial, &judgment);
+        results.counted.push(trial.id);
         if let Some(suspect) = skipped.first().filter(|_| found.is_empty()) {
             coverage.entries[suspect.id()].status = Status::Skipped(suspect.diagnosis.cause);
         }

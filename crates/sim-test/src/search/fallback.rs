@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use seedlog_clock::{Clock, Peer, Unavailable, Unsupported};
+use seedlog_clock::{Clock, Unavailable};
 
 use crate::clock::ClockUsage;
 use crate::spec::Test;
@@ -19,13 +19,13 @@ pub enum Fallback {
     Unavailable(#[from] Unavailable),
     #[error("the cluster of --kafka runs in real time")]
     Kafka,
-    #[error(transparent)]
-    Unsupported(#[from] Unsupported),
+    #[error("{0}")]
+    Unsupported(String),
     #[error(
         "no time can be skipped while the application has a direct connection to {0} (--tcp or \
          --http puts a proxy in between)"
     )]
-    OutsideServer(Peer),
+    OutsideServer(String),
     #[error("the application spins: it keeps using the CPU when it has no input")]
     Spins,
     #[error(
@@ -52,7 +52,7 @@ pub fn check_system(test: &Test) -> Result<(), Fallback> {
 
 pub fn check_trial(usage: &ClockUsage) -> Result<(), Fallback> {
     if let Some(unsupported) = &usage.unsupported {
-        return Err(unsupported.clone().into());
+        return Err(Fallback::Unsupported(unsupported.clone()));
     }
     let Some(speed @ ..MIN_SPEED) = usage.idle_speed else { return Ok(()) };
     Err(match usage.outside_servers.iter().max_by_key(|(_, blocked)| **blocked) {

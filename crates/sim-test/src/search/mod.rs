@@ -11,42 +11,45 @@ mod discover;
 mod error;
 mod explore;
 mod fallback;
+mod fault_free;
 mod kafka;
 mod measure;
 mod monitor;
 mod normal;
+mod results;
 mod scheduler;
 mod scope;
 mod shrink;
 mod topic_names;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
 
 use crate::baseline::Baseline;
+use crate::blind_spots::describe_container;
 use crate::clock::{ClockKind, Schedule};
 use crate::cluster::Kafka;
-use crate::coverage::{Coverage, Example};
 use crate::dependency::{PreparedStore, check_services, postgres_server, prepare_stores};
-use crate::diagnosis::Diagnosis;
-use crate::discovery::{Discovery, TopicChoice, TopicsSeen};
+use crate::discovery::{Discovery, TopicChoice};
 use crate::fault::Fault;
+use crate::inventory::{Gap, Status};
 use crate::plan::validate;
 use crate::process::{UserPostgres, Workspace, inherited_variables, lock};
 use crate::report::{Outcome, describe_baseline};
 use crate::secrets::Secrets;
 use crate::spec::Test;
-use crate::trial::{Context, Finished};
+use crate::trial::{Context, Shared};
+pub use confirm::{Suspect, suspects};
 pub use error::SearchError;
 use fallback::Fallback;
 pub use measure::{Measurement, measure};
-use monitor::{Monitor, Times};
+use monitor::Monitor;
+pub use monitor::Times;
+pub use results::{BaselineSource, Finding, Reruns, Results, Topics, Undecided};
 use scheduler::Jobs;
-use scope::Skipped;
-pub use scope::{SkippableNames, skippable_names};
+pub use scope::{SkippableNames, Skipped, skippable_names};
 
 /// Without `--budget`, how long a test may take for its essential faults.
 const MAX_ESSENTIAL_TIME: Duration = Duration::from_secs(20 * 60);
@@ -60,85 +63,6 @@ pub struct Console<'a> {
     /// Prints the result of a trial, if the user wants to see each.
     pub detail: &'a dyn Fn(&str),
     pub is_interrupted: fn() -> bool,
-}
-
-/// A failure with its reruns.
-#[derive(Clone, Debug)]
-pub struct Finding {
-    pub diagnosis: Diagnosis,
-    pub trial: Finished,
-    pub faults: Vec<Fault>,
-    pub reruns: Reruns,
-    pub found_after: Duration,
-    /// The longest time for which the application was idle after the failure, in any trial.
-    pub waited: Duration,
-    pub measurement: Measurement,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Reruns {
-    pub count: usize,
-    pub reproduced: usize,
-    /// Those that stalled, or in which a fault had no effect.
-    pub without_result: usize,
-    /// Those that reproduced it with the most frequent affected input.
-    pub with_same_input: usize,
-}
-
-/// Why a test can neither hold nor fail, with the trial that shows it.
-pub struct Undecided {
-    pub reason: String,
-    pub example: Option<Example>,
-    /// The faults for the replay file, unless they are those of that trial's round.
-    pub faults: Vec<Fault>,
-    /// What was seen, each with an option that may help.
-    pub hints: Vec<String>,
-}
-
-impl Undecided {
-    pub const fn new(reason: String) -> Undecided {
-        Undecided { reason, example: None, faults: Vec::new(), hints: Vec::new() }
-    }
-}
-
-/// Everything that a test has found out.
-#[derive(Default)]
-pub struct Results {
-    pub baseline: Option<Baseline>,
-    /// The files that all trials share, if there are any.
-    pub shared_files: Option<String>,
-    pub has_plan: bool,
-    pub coverage: Coverage,
-    /// The latest result of each entry of the coverage, by its index.
-    pub measurements: BTreeMap<usize, Measurement>,
-    /// Whether even a class whose faults are all covered cannot hold.
-    pub has_doubts: bool,
-    /// The confirmed ones come first.
-    pub findings: Vec<Finding>,
-    pub undecided: Vec<Undecided>,
-    /// A trial to show if the test holds.
-    pub sample: Option<Example>,
-    pub clock: ClockKind,
-    pub fallback: Option<Fallback>,
-    pub times: Times,
-    /// The topics, if they were discovered.
-    pub topics: Option<TopicChoice>,
-    pub topics_seen: TopicsSeen,
-}
-
-impl Results {
-    /// Adds the discovered topics, and the doubts that remain about them.
-    fn add_topics(&mut self, mut choice: TopicChoice) {
-        choice.review(&self.topics_seen);
-        if self.baseline.is_some() {
-            let reasons = choice.questions.iter().map(ToString::to_string);
-            self.undecided.extend(reasons.map(Undecided::new));
-            self.has_doubts |= !choice.questions.is_empty();
-        } else if let Some(first) = self.undecided.first_mut() {
-            first.hints.extend(choice.hint());
-        }
-        self.topics = Some(choice);
-    }
 }
 
 /// Why the application could not be run.
@@ -223,6 +147,18 @@ fn progress_with_cleanup(console: &Console<'_>, databases: Option<String>) -> im
                 "dropping the PostgreSQL databases {names}; a second Ctrl-C leaves them until the \
                  next test"
             ));
+        }
+        (console.progress)(activity);
+    }
+}
+
+/// Shows the progress, and the warnings of running trials.
+fn progress_with_warnings(console: &Console<'_>, shared: &Shared) -> impl Fn(&str) {
+    let printed = Cell::new(0);
+    move |activity| {
+        let warnings = lock(&shared.warnings).clone();
+        for warning in &warnings[printed.replace(warnings.len())..] {
+            (console.line)(&format!("warning: {warning}"));
         }
         (console.progress)(activity);
     }
@@ -324,6 +260,9 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, Se
             "warning: trials share data outside {dir}, and there is no --reset that clears it",
         );
     }
+    if let Some(command) = test.container_command() {
+        (console.line)(&format!("warning: {}", describe_container(&command)));
+    }
     let started = Instant::now();
     with_context(test, secrets, console, |context, console| {
         let context = &Context { kafka, records, ..*context };
@@ -358,6 +297,8 @@ fn with_context<T>(
     let user_postgres = protect_user_postgres(test, postgres, console)?;
     let databases = postgres.and_then(seedlog_postgres::Server::created_databases);
     let console = &Console { progress: &progress_with_cleanup(console, databases), ..*console };
+    let shared = &Shared::default();
+    let console = &Console { progress: &progress_with_warnings(console, shared), ..*console };
     let mut test = test.clone();
     test.secrets.extend(inputs.secrets());
     test.secrets.extend(postgres.iter().map(|server| server.password().into()));
@@ -372,6 +313,8 @@ fn with_context<T>(
         stores: &stores,
         user_postgres: &user_postgres,
         kafka: None,
+        may_trace: true,
+        shared,
         records: false,
         trials: &AtomicUsize::new(0),
         starting: &AtomicUsize::new(0),
@@ -393,7 +336,8 @@ fn discover_and_test(
     if is_interrupted || !found.choice.is_usable {
         let interrupted = || Undecided::new(FirstRunError::Interrupted.to_string());
         let undecided = vec![if is_interrupted { interrupted() } else { found.failure() }];
-        let results = Results { undecided, topics: Some(found.choice), ..Results::default() };
+        let results =
+            Results { undecided, topics: Some(Topics::of(&found.choice)), ..Results::default() };
         // Its replay file must not turn an unconfirmed choice into options.
         return Outcome::new(context.test, results, mode.replayed.is_some(), started.elapsed());
     }
@@ -419,10 +363,8 @@ fn test_topics(
     if let Some(choice) = choice {
         results.add_topics(choice);
     }
-    if (console.is_interrupted)() {
-        results.undecided = vec![Undecided::new("the test was interrupted".into())];
-        results.sample = None;
-    }
+    results.is_interrupted = (console.is_interrupted)();
+    results.first_failure = lock(&context.shared.first_failure).take();
     // A replay need not find the form of the inputs again.
     let mut test = context.test.clone();
     if results.baseline.is_some() && inputs.guessed_framing() != context.inputs.guessed_framing() {
@@ -445,9 +387,11 @@ fn run_with_fallback(
     match run_phases(context, mode, console, started, preparation) {
         Err(SearchError::Clock(reason)) if context.test.options.clock.is_none() => {
             (console.line)(&format!("using the real clock, because {reason}"));
-            let context = Context { clock: ClockKind::Real, ..*context };
+            // What the clock does not support, such as a debugger, may not work under any tracer.
+            let may_trace = !matches!(reason, Fallback::Unsupported(_));
+            let context = Context { clock: ClockKind::Real, may_trace, ..*context };
             let mut attempt = run_phases(&context, mode, console, started, preparation)?;
-            attempt.results.fallback = Some(reason);
+            attempt.results.fallback = Some(reason.to_string());
             Ok(attempt)
         }
         result => result,
@@ -484,9 +428,18 @@ fn run_phases(
         rerun_deadline: None,
         jobs: if runs_alone { Jobs::ONE } else { Jobs::new(test.spec.jobs) },
     };
-    let mut attempt = search.adapt_inputs()?;
-    if let Some(baseline) = attempt.baseline.take() {
+    let mut attempt = search.adapt_inputs().inspect_err(|_| search.note_failed_checks())?;
+    if let Some(finding) = lock(&search.monitor.finding).take() {
+        attempt.results = Results {
+            normal_runs: finding.evidence.clone(),
+            findings: vec![finding],
+            ..Results::default()
+        };
+    } else if let Some(baseline) = attempt.baseline.take() {
         (console.line)(&format!("without faults: {}", describe_baseline(&baseline)));
+        for role in baseline.model.assignments() {
+            (console.detail)(&format!("model: {role}"));
+        }
         let context = &Context { inputs: &attempt.inputs, ..*context };
         let search = Search { context, jobs: attempt.jobs, ..search };
         search.inject_faults(&baseline, replayed, &mut attempt.results)?;
@@ -506,6 +459,15 @@ impl Search<'_> {
         replayed: Option<&[Fault]>,
         results: &mut Results,
     ) -> Result<(), SearchError> {
+        // Without a tracer, nothing keeps the load of a search from such a server.
+        if baseline
+            .inventory
+            .entries
+            .values()
+            .any(|status| *status == Status::Unknown(Gap::NoProxy))
+        {
+            return Ok(());
+        }
         match replayed {
             Some(faults) => self.replay(baseline, faults, results)?,
             None if baseline.loses_without_faults => {
@@ -517,7 +479,6 @@ impl Search<'_> {
             None => self.explore(baseline, results)?,
         }
         if let Some(doubt) = lock(&self.monitor.doubt).take() {
-            results.has_doubts = true;
             results.undecided.insert(0, doubt);
         }
         let mut findings = results.findings.iter();

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use seedlog_clock::Peer;
+use serde::{Deserialize, Serialize};
 
-use super::Undecided;
 use super::error::SearchError;
 use super::fallback::check_trial;
+use super::{Finding, Undecided};
 use crate::coverage::Example;
 use crate::discovery::TopicsSeen;
 use crate::event::{Event, EventKind};
@@ -19,13 +19,13 @@ use crate::process::lock;
 use crate::trial::Finished;
 
 /// The totals of the trials with faults, including reruns.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Times {
     pub real: Duration,
     pub skipped: Duration,
     pub longest_outage: Option<Duration>,
     /// The servers that the application has used without a proxy.
-    pub outside_servers: BTreeSet<Peer>,
+    pub outside_servers: BTreeSet<String>,
     /// The dependencies whose silence the application has waited out.
     pub awaited: BTreeSet<String>,
 }
@@ -68,6 +68,10 @@ impl Times {
 pub struct Monitor {
     pub times: Mutex<Times>,
     pub topics: Mutex<TopicsSeen>,
+    /// Every run without faults with the current form of the inputs, also the repeated ones.
+    pub normal_runs: Mutex<Vec<Finished>>,
+    /// A violation in those runs, after which no other form is tried.
+    pub finding: Mutex<Option<Finding>>,
     /// The first trial that could not tell a hang or a loss from a long wait.
     pub doubt: Mutex<Option<Undecided>>,
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
@@ -14,14 +14,15 @@ use seedlog_stores::StoreErrorKind;
 use super::adapt::shows_state;
 use super::advice::{self, rejections};
 use super::scheduler::{self, Jobs, Repetition, Work as _};
-use super::{Fallback, Results, Search, SearchError, Undecided, lock};
+use super::{BaselineSource, Fallback, Results, Search, SearchError, Undecided, lock};
 use crate::baseline::{Baseline, Timing, Unrepeatable};
 use crate::call::Call;
 use crate::clock::ClockKind;
 use crate::coverage::Example;
 use crate::dependency::postgres_server;
-use crate::history::ConnectionAttempt;
+use crate::fault_free::expects_fixed_inputs;
 use crate::obstacle::{Failure, instance_conflict, unused_dependency};
+use crate::rules::Rule;
 use crate::spec::Test;
 use crate::trial::{Context, End, Fatal, Finished, Hint, run_without_faults};
 
@@ -31,12 +32,6 @@ const MANY_REJECTIONS: usize = 10;
 const CANNOT_FLUSH: &str = "the application keeps its last outputs in a buffer, and treats an \
     input differently when it is repeated with a new token, so those outputs cannot be judged";
 
-/// The write-ahead logs of embedded databases have the same extension, but numbers as names.
-fn is_log(file: &Path) -> bool {
-    let name = file.file_name().unwrap_or_default().to_string_lossy();
-    name.ends_with(".log") && name.starts_with(char::is_alphabetic)
-}
-
 /// Returns a port on which every run has listened, so that a second instance may not get it.
 fn fixed_port(test: &Test, runs: &[Finished]) -> Option<u16> {
     let [one, other] = runs else { return None };
@@ -45,22 +40,27 @@ fn fixed_port(test: &Test, runs: &[Finished]) -> Option<u16> {
 }
 
 pub fn lacks_server(run: &Finished) -> bool {
-    run.history.connections.iter().any(ConnectionAttempt::is_obstacle)
+    run.history.has_refused_connection()
 }
 
 /// Names the files that the application wrote outside its trial, or the directory that has them.
-fn shared_files(runs: &[Finished]) -> Option<String> {
+pub(super) fn shared_files(runs: &[Finished]) -> Option<String> {
     let files = runs.iter().flat_map(|run| &run.observations.files);
-    let files: BTreeSet<&PathBuf> = files.filter(|file| !is_log(file)).collect();
+    let files: BTreeSet<&PathBuf> =
+        files.filter(|file| !Rule::LogFile.matches(&file.to_string_lossy())).collect();
     let first = files.first()?;
     let common = first.ancestors().find(|it| files.iter().all(|file| file.starts_with(it)));
     let common = common.filter(|it| it.components().count() > 2).unwrap_or(first);
     Some(common.display().to_string())
 }
 
-/// Returns the servers that every run has used without a proxy, other than its own.
+/// Returns the servers that every run has used without a proxy, if they were only sampled.
 fn other_servers(runs: &[Finished]) -> Vec<SocketAddr> {
-    let peers = runs.iter().take(1).flat_map(|run| run.observations.peers.iter().copied());
+    let peers = runs
+        .iter()
+        .take(1)
+        .filter(|run| !run.observations.clock.is_traced)
+        .flat_map(|run| run.observations.peers.iter().copied());
     let is_other = |peer: &SocketAddr| {
         let mut all = runs.iter().map(|run| &run.observations);
         all.all(|seen| seen.peers.contains(peer) && !seen.ports.contains(&peer.port()))
@@ -148,7 +148,10 @@ impl Search<'_> {
 
     /// Runs the application with each clock. One at a time, it stops after a failure. The runs with
     /// the real clock come first in the result.
-    fn run_with_clocks(&self, clocks: &[ClockKind]) -> Result<Vec<Finished>, SearchError> {
+    pub(super) fn run_with_clocks(
+        &self,
+        clocks: &[ClockKind],
+    ) -> Result<Vec<Finished>, SearchError> {
         let monitor = self.monitor;
         let context = self.context;
         let deadline = self.deadline;
@@ -177,6 +180,7 @@ impl Search<'_> {
             } else if self.jobs.min > 1 && run.end == End::Settled && !is_mixed {
                 *lock(&too_late) = Instant::now() + started_at.elapsed().max(MAX_LAG);
             }
+            lock(&monitor.normal_runs).push(run.clone());
             runs.push(run);
         };
         let tick = || {
@@ -195,7 +199,11 @@ impl Search<'_> {
 
     /// Returns whether a single run settles. With the simulated clock, a failure takes seconds.
     pub(super) fn probe(&self, results: &mut Results) -> Result<bool, SearchError> {
+        lock(&self.monitor.normal_runs).clear();
         let runs = self.run_with_clocks(&[self.context.clock])?;
+        if self.finds_violation()? {
+            return Ok(false);
+        }
         let failed = runs.iter().find(|run| run.end != End::Settled);
         results.undecided.extend(failed.map(|run| advice::failed_run(self.context.test, run)));
         Ok(failed.is_none())
@@ -316,7 +324,11 @@ impl Search<'_> {
         &mut self,
         results: &mut Results,
     ) -> Result<Option<Baseline>, SearchError> {
+        lock(&self.monitor.normal_runs).clear();
         let mut runs = self.run_twice()?;
+        if self.finds_violation()? {
+            return Ok(None);
+        }
         let mut can_coexist = true;
         let files: Vec<PathBuf> =
             runs.iter().flat_map(|it| it.observations.files.clone()).collect();
@@ -337,6 +349,9 @@ impl Search<'_> {
             }
         }
         self.compare_clocks(&runs)?;
+        if self.finds_violation()? {
+            return Ok(None);
+        }
         if runs.iter().any(|run| run.observations.is_detached) {
             (self.console.line)(
                 "the command exits and leaves the application in the background; its exit codes \
@@ -350,6 +365,7 @@ impl Search<'_> {
         }
         // A run that fails because of old state may not get as far as writing it.
         runs.iter_mut().for_each(|run| run.observations.files.extend(files.iter().cloned()));
+        results.normal_runs = lock(&self.monitor.normal_runs).iter().map(|run| run.id).collect();
         match self.compare(&runs) {
             Ok(mut baseline) => {
                 baseline.can_coexist = can_coexist;
@@ -358,9 +374,17 @@ impl Search<'_> {
                     let step = instance_conflict(self.context.test, baseline.fixed_port);
                     (self.console.line)(&format!("note: the application has a fixed port; {step}"));
                 }
-                for server in other_servers(&runs) {
-                    baseline.inventory.add_unobserved(server, &baseline.scope);
-                }
+                let source = BaselineSource {
+                    runs: [runs[0].id, runs[1].id],
+                    count: baseline.count(),
+                    scope: baseline.scope.clone(),
+                    sampled_servers: other_servers(&runs),
+                };
+                source.add_servers_to(&mut baseline);
+                results.source = Some(source);
+                self.note_failed_checks();
+                self.note_replaced_runs(&baseline, &runs);
+                results.has_fixed_check = expects_fixed_inputs(&lock(&self.monitor.normal_runs));
                 if self.context.test.spec.reset.is_none() {
                     results.shared_files = shared_files(&runs);
                 }

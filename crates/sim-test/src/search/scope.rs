@@ -5,7 +5,6 @@ use strum::VariantArray as _;
 
 use super::Search;
 use crate::baseline::Baseline;
-use crate::blind_spots::blind_spots;
 use crate::claim::Kind;
 use crate::coverage::Coverage;
 use crate::diagnosis::Cause;
@@ -149,10 +148,10 @@ impl Search<'_> {
         }
     }
 
-    /// Returns the reasons, known before the search, why the test cannot hold.
+    /// Returns the reasons, known before the search, why some faults cannot be injected.
     pub(super) fn doubts(&self, baseline: &Baseline) -> Vec<String> {
         let test = self.context.test;
-        let mut reasons = blind_spots(baseline, &test.claims);
+        let mut reasons = Vec::new();
         let has_consumer =
             test.processes.iter().any(|process| baseline.history.is_consumer(&process.name));
         if !baseline.can_coexist && has_consumer && self.is_chosen(Action::Pause) {

@@ -4,6 +4,7 @@
 //! and only [`Secrets::redact`] makes the [`Redacted`] values that are shown or saved.
 
 mod command;
+mod detector;
 mod names;
 mod passwords;
 #[cfg(test)]
@@ -20,8 +21,9 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 use serde_json::Value;
 
 pub use self::command::{Found, Scanner, Syntax, variables};
-pub use self::names::names_secret;
+pub use self::detector::{SecretDetector, Variables, in_variables, parse_variables};
 use self::names::{Sensitivity, is_public_value};
+pub use self::names::{names_certain_secret, names_secret};
 pub use self::passwords::UnreadableFile;
 use self::text::Source;
 
@@ -33,11 +35,14 @@ pub const VARIABLE_PREFIX: &str = "SEEDLOG_SECRET_";
 const MIN_LENGTH: usize = 4;
 /// Shorter values are hidden only where they are a whole word.
 const MIN_LENGTH_IN_WORD: usize = 8;
+const MAX_CUT_LENGTH: usize = 51;
 /// Default logins that are also words of reports, where hiding them would reveal them.
 const REPORT_WORDS: [&str; 10] = [
     "test", "postgres", "mysql", "mongodb", "redis", "kafka", "broker", "client", "consumer",
     "producer",
 ];
+/// Values that only fill a required setting. A replay file keeps them, so that it runs as it is.
+const DUMMIES: &str = "test testing dummy fake example changeme unused x xxx minioadmin";
 const RESERVED_IN_URL: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
@@ -58,6 +63,15 @@ impl Debug for Secret {
 }
 
 impl Secret {
+    /// Returns the value if it is evidently no real secret, such as `test` or `dummy-key`.
+    pub fn as_dummy(&self) -> Option<&str> {
+        let lower = self.0.to_ascii_lowercase();
+        let (first, kind) = lower.split_once(['-', '_']).unwrap_or((&lower, "key"));
+        let is_dummy =
+            names::is_in(DUMMIES, first) && names::is_in("key secret token password", kind);
+        (is_dummy || lower.trim_start_matches("test").is_empty()).then_some(&self.0)
+    }
+
     /// Returns whether text that equals it is unlikely to be anything else.
     fn is_distinctive(&self) -> bool {
         self.0.len() >= MIN_LENGTH_IN_WORD && self.0.contains(char::is_numeric)
@@ -190,12 +204,23 @@ impl Secrets {
     }
 
     pub fn extend(&mut self, more: impl IntoIterator<Item = Secret>) {
-        for secret in more {
+        for secret in more.into_iter().filter(|secret| secret.as_dummy().is_none()) {
             for value in secret.parts().into_iter().flat_map(spellings) {
                 // A log has the lines of a value apart, and escapes can stand for line breaks.
                 value.lines().for_each(|line| self.insert(line.trim()));
             }
         }
+    }
+
+    /// Also hides the start of each value before `...`, where a long field was cut.
+    pub fn with_cut_values(&self) -> Secrets {
+        let mut secrets = self.clone();
+        for value in &*self.values {
+            for (end, _) in value.char_indices().take(MAX_CUT_LENGTH).skip(MIN_LENGTH) {
+                secrets.insert(&format!("{}...", &value[..end]));
+            }
+        }
+        secrets
     }
 
     fn insert(&mut self, value: &str) {

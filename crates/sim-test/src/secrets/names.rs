@@ -20,7 +20,7 @@ const DATA_KEYS: &str = "routing message msg record cache group grouping join lo
 const MIN_GENERATED_KEY: usize = 12;
 const CERTAIN_PARTS: &str = "password passwd passphrase secret token credential authorization jaas \
     apikey accesskey privatekey requirepass";
-const CERTAIN_LAST_WORDS: &str = "pass pw pwd";
+const CERTAIN_LAST_WORDS: &str = "pass pat pw pwd salt";
 const PUBLIC_VALUES: &str = "true false yes no on off none null";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,6 +59,7 @@ impl Sensitivity {
         let last_pair = words[words.len().saturating_sub(2)..].join("-");
         if is_location(name)
             || name.starts_with("--no-")
+            || (last == "topic" || words[0] == "topic") && !is_in("password secret key token", last)
             || is_in(PUBLIC_LAST_WORDS, last)
             || is_in(PUBLIC_LAST_PAIRS, &last_pair)
         {
@@ -108,6 +109,10 @@ pub fn remote_path(url: &str) -> Option<&str> {
 
 pub fn names_secret(name: &str) -> bool {
     Sensitivity::of(name) != Sensitivity::Public
+}
+
+pub fn names_certain_secret(name: &str) -> bool {
+    Sensitivity::of(name) == Sensitivity::Certain
 }
 
 pub fn is_public_value(value: &str) -> bool {

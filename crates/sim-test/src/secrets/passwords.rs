@@ -33,6 +33,10 @@ impl Secrets {
         Ok(())
     }
 
+    pub fn add_logins(&mut self, passwords: &[Secret]) {
+        self.passwords.extend_from_slice(passwords);
+    }
+
     pub fn add_passwords_in(&mut self, document: &str) {
         self.passwords.extend(in_document(document));
     }

@@ -52,7 +52,7 @@ pub fn is_in_name(character: char) -> bool {
 }
 
 /// Returns the span of `value`, which is a slice of `text`.
-fn span(text: &str, label: &str, value: &str) -> Span {
+pub fn span(text: &str, label: &str, value: &str) -> Span {
     let start = value.as_ptr().addr() - text.as_ptr().addr();
     Span { label: label.into(), bytes: start..start + value.len() }
 }
@@ -62,7 +62,7 @@ fn until<'a>(text: &'a str, ends: &str) -> &'a str {
 }
 
 /// Returns the content of the string literal at the start of some text.
-fn quoted(text: &str) -> Option<&str> {
+pub fn quoted(text: &str) -> Option<&str> {
     let quote =
         ["\"\"\"", "'''", "\"", "'", "\\\""].into_iter().find(|mark| text.starts_with(mark))?;
     let content = &text[quote.len()..];
@@ -225,6 +225,10 @@ fn url_password(text: &str, at: usize, source: Source) -> Option<Span> {
     });
     let password = match user.split_once(':') {
         Some((name, password)) if !name.contains('/') && !user.contains('?') => password,
+        // Oracle writes a login as `user/password@host:port`.
+        None if !word.contains("://") && host.contains(':') && !host.starts_with("sha") => {
+            user.split_once('/')?.1
+        }
         None if is_token && !user.contains('/') => user,
         _ => return None,
     };

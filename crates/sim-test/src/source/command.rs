@@ -6,7 +6,7 @@ use seedlog::time::Instant;
 
 use super::{Server, Source};
 use crate::cluster::Cluster;
-use crate::history::{History, Submission};
+use crate::history::{History, Observation, Submission};
 use crate::inputs::{Input, Inputs};
 use crate::process::{COMMAND_TIMEOUT, Group, ProcessError, Script, describe};
 
@@ -61,7 +61,10 @@ impl Source for CommandSource<'_> {
                 None => Submission::Failed("did not end within 30 s".into()),
             };
             for number in inputs.iter().filter_map(|input| input.number) {
-                history.inputs[number].submission = Some(submission.clone());
+                history.observe(Observation::Submission {
+                    input: number,
+                    submission: submission.clone(),
+                });
             }
             self.running = None;
         }

@@ -16,10 +16,9 @@ use super::{Server, Source};
 use crate::call::{Access, Operation, Protocol};
 use crate::cluster::Cluster;
 use crate::dependency::response_fields;
-use crate::event::Instance;
-use crate::history::{Destination, Fields, History, Submission};
+use crate::history::{Destination, Fields, History, Observation, Submission};
 use crate::inputs::{Header, Input, Inputs};
-use crate::lineage::Side;
+use crate::instance::Instance;
 use crate::process::ProcessError;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -290,13 +289,12 @@ impl Source for HttpSource<'_> {
                     }
                     Outcome::Accepted { at, fields } => {
                         let input = queue.inputs.front().and_then(|input| input.number);
-                        history.lineage.bind(
-                            &own_route(),
-                            Side::Response,
-                            &fields,
-                            input.as_slice(),
-                            cluster.time_of(at),
-                        );
+                        history.observe(Observation::Response {
+                            at: cluster.time_of(at),
+                            route: own_route(),
+                            inputs: Vec::from_iter(input),
+                            fields,
+                        });
                         history.active = cluster.now();
                         Submission::Accepted { at: cluster.time_of(at), by: Some(to) }
                     }
@@ -304,7 +302,7 @@ impl Source for HttpSource<'_> {
                     Outcome::Invalid(reason) => Submission::Invalid { at: now, by: to, reason },
                 };
                 if let Some(number) = queue.inputs.pop_front().and_then(|input| input.number) {
-                    history.inputs[number].submission = Some(submission);
+                    history.observe(Observation::Submission { input: number, submission });
                 }
             }
             queue.retry_at.take_if(|retry_at| now >= *retry_at);

@@ -10,9 +10,9 @@ use seedlog::time::Instant;
 pub use self::command::CommandSource;
 pub use self::http::{Connector, HttpSource};
 use crate::cluster::Cluster;
-use crate::event::Instance;
 use crate::history::History;
 use crate::inputs::Input;
+use crate::instance::Instance;
 use crate::process::{Group, ProcessError};
 
 /// A running instance that accepts connections.

@@ -9,14 +9,14 @@ use serde::Serialize;
 
 use super::error::SpecError;
 use super::stores::placeholders;
-use super::{Process, SearchOptions, Spec, Test, is_url};
+use super::{Process, SearchOptions, Spec, Test, dotenv, is_url};
 use crate::claim::Kind;
 use crate::clock::Schedule;
 use crate::fault::Fault;
 use crate::process::shell::{self, Quote};
 use crate::process::with_variables;
 use crate::secrets::{
-    self, Found, Redact, Redacted, Scanner, Secret, Secrets, Syntax, VARIABLE_PREFIX,
+    self, Found, Redact, Redacted, Scanner, Secret, Secrets, Syntax, VARIABLE_PREFIX, Variables,
 };
 
 const PASSWORD_PREFIX: &str = "--password=";
@@ -27,6 +27,7 @@ struct Command<'a> {
     label: String,
     words: &'a mut [String],
     syntax: Syntax,
+    is_environment: bool,
 }
 
 /// Returns the commands of a test. `directory` is the working directory of the application.
@@ -34,7 +35,12 @@ fn commands<'a>(spec: &'a mut Spec, directory: &Path) -> Vec<Command<'a>> {
     let mut all = Vec::new();
     let mut add = |label: &str, syntax, words: &'a mut [String]| {
         if words.iter().any(|word| !word.is_empty()) {
-            all.push(Command { label: label.into(), words, syntax });
+            all.push(Command {
+                label: label.into(),
+                words,
+                syntax,
+                is_environment: label.starts_with("env"),
+            });
         }
     };
     add("command", Syntax::of_command(&spec.command, directory), &mut spec.command);
@@ -72,6 +78,7 @@ pub fn find_secrets(
     spec: &Spec,
     options: &SearchOptions,
     directory: &Path,
+    in_files: &Variables,
 ) -> Result<Secrets, SpecError> {
     let scanner = Scanner::new(placeholders(spec, options));
     let mut values = Vec::new();
@@ -79,6 +86,9 @@ pub fn find_secrets(
         let found = scanner.find(command.words, command.syntax);
         values.extend(found.into_iter().map(|found| found.secret));
         for name in secrets::variables(command.words) {
+            if command.is_environment && in_files.contains_key(name) {
+                continue;
+            }
             let Ok(value) = std::env::var(name) else {
                 return Err(SpecError::UnsetSecret { option: command.label, name: name.into() });
             };
@@ -148,8 +158,9 @@ impl Test {
         Ok(())
     }
 
-    /// Adds the secrets of `--template`. A user name there is often also that of the application.
-    pub(super) fn add_template_secrets(&mut self) {
+    /// Adds the secrets of `--template` and of `.env` files. A user name there is often also that
+    /// of the application.
+    pub(super) fn add_file_secrets(&mut self) {
         let processes = self.processes.iter().map(|process| &*process.name);
         let topics = self.inputs.iter().map(|topic| &topic.name).chain(&self.outputs);
         let names = processes.chain(topics.map(|topic| &**topic));
@@ -157,6 +168,23 @@ impl Test {
         public.extend(shell::PLACEHOLDERS.map(|name| format!("{{{name}}}").into()));
         let names = placeholders(&self.spec, &self.options);
         public.extend(names.iter().map(|name| format!("{{{name}}}").into()));
+        let words = self
+            .processes
+            .iter()
+            .flat_map(|process| &process.command)
+            .flat_map(|word| word.split(' '));
+        let programs = words
+            .filter(|word| !word.starts_with('/'))
+            .filter_map(|word| Some(self.application_directory.join(word).parent()?.to_owned()));
+        let files = dotenv::nearby(
+            programs.chain([self.application_directory.clone(), self.directory.clone()]),
+        );
+        for variables in files.iter().chain([&self.file_variables]) {
+            let mut found = secrets::in_variables(variables);
+            self.secrets.add_logins(&found);
+            found.retain(|secret| !public.contains(secret));
+            self.secrets.extend(found);
+        }
         for template in &self.templates {
             let found = secrets::in_document(&with_variables(&template.text));
             self.secrets.extend(found.into_iter().filter(|secret| !public.contains(secret)));
@@ -269,7 +297,12 @@ impl Redact for ReplayTable<'_> {
         let password = self.options.scram_password.as_ref();
         let mut password = password.map(|given| format!("{PASSWORD_PREFIX}{given}"));
         let words = password.as_mut_slice();
-        commands.push(Command { label: "scram-password".into(), words, syntax: Syntax::Arguments });
+        commands.push(Command {
+            label: "scram-password".into(),
+            words,
+            syntax: Syntax::Arguments,
+            is_environment: false,
+        });
         let mut taken = BTreeSet::new();
         for command in &commands {
             taken.extend(secrets::variables(command.words).into_iter().map(str::to_owned));
@@ -278,8 +311,11 @@ impl Redact for ReplayTable<'_> {
         let names = (1..).map(|number| format!("{VARIABLE_PREFIX}{number}"));
         let mut names = names.filter(|name| !taken.contains(name));
         let mut variables: BTreeMap<Secret, String> = BTreeMap::new();
-        for Command { label: option, words, syntax } in commands {
+        for Command { label: option, words, syntax, .. } in commands {
             let replaced = scanner.replace(words, syntax, |Found { label, secret }| {
+                if let Some(dummy) = secret.as_dummy() {
+                    return dummy.into();
+                }
                 let name = variables.entry(secret).or_insert_with(|| {
                     let name = names.next().unwrap_or_default();
                     let label = printable(&label);

@@ -11,6 +11,7 @@ use seedlog_sim_cluster::scenario::text::decoded;
 use super::error::SpecError;
 use super::{SearchOptions, Spec, stores};
 use crate::process::shell::{PLACEHOLDERS, placeholder};
+use crate::secrets::Variables;
 
 const MAX_TEMPLATE: u64 = 1 << 20;
 /// A rendered file is also written without such an extension.
@@ -53,14 +54,20 @@ fn relative_path(target: &str) -> Result<PathBuf, SpecError> {
 }
 
 /// Fails if a line has a misspelled placeholder, or refers to a variable that is not set.
-fn check_placeholders(spec: &Spec, options: &SearchOptions, line: &str) -> Result<(), SpecError> {
+fn check_placeholders(
+    spec: &Spec,
+    options: &SearchOptions,
+    line: &str,
+    in_files: &Variables,
+) -> Result<(), SpecError> {
     // Short names are too close to the words that a file may use for other purposes.
     let long = ["bootstrap", "registry", "http-port", "broker-host", "broker-port"];
     let chosen = stores::chosen(spec, options);
     for name in line.match_indices('{').filter_map(|(at, _)| placeholder(line, at)) {
         if let Some(variable) = name.strip_prefix("env:") {
-            std::env::var(variable)
-                .map_err(|_| SpecError::UnsetVariable { variable: variable.into() })?;
+            if std::env::var(variable).is_err() && !in_files.contains_key(variable) {
+                return Err(SpecError::UnsetVariable { variable: variable.into() });
+            }
         } else if PLACEHOLDERS.contains(&name)
             || stores::placeholders(spec, options).contains(&name.into())
         {
@@ -78,11 +85,15 @@ fn check_placeholders(spec: &Spec, options: &SearchOptions, line: &str) -> Resul
     Ok(())
 }
 
-pub fn check_variables(spec: &Spec, options: &SearchOptions) -> Result<(), SpecError> {
+pub fn check_variables(
+    spec: &Spec,
+    options: &SearchOptions,
+    in_files: &Variables,
+) -> Result<(), SpecError> {
     for assignment in spec.env.iter().chain(spec.process.iter().flat_map(|it| &it.env)) {
         match assignment.split_once('=') {
             Some((name, value)) if !name.is_empty() && !assignment.contains('\0') => {
-                check_placeholders(spec, options, value)
+                check_placeholders(spec, options, value, in_files)
                     .map_err(|error| error.at(format!("env {name:?}")))?;
             }
             Some(_) | None => return Err(SpecError::EnvSyntax),
@@ -112,7 +123,7 @@ pub fn read_templates(
             .and_then(|text| if text.contains('\0') { Err(1) } else { Ok(text) })
             .map_err(|line| SpecError::TemplateEncoding { file: file.into(), line })?;
         for (number, line) in (1..).zip(text.lines()) {
-            check_placeholders(spec, options, line)
+            check_placeholders(spec, options, line, &Variables::new())
                 .map_err(|error| error.at(format!("{file}:{number}")))?;
         }
         let has_extension = EXTENSIONS.iter().any(|it| path.extension() == Some(it.as_ref()));

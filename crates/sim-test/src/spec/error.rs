@@ -14,6 +14,8 @@ use crate::secrets::UnreadableFile;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SpecError {
+    #[error("env-file: {file} cannot be read: {source}; create it, or set its variables instead")]
+    UnreadableEnvFile { file: String, source: io::Error },
     #[error("{place}: {source}")]
     At { place: String, source: Box<SpecError> },
     /// The cluster rejects its scenario, with this message.

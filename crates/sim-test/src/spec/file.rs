@@ -12,7 +12,10 @@ use super::{SearchOptions, Spec};
 use crate::claim::Kind;
 
 /// The keys of `[test]` that belong to [`SearchOptions`].
-const OPTION_KEYS: [&str; 17] = [
+const OPTION_KEYS: [&str; 20] = [
+    "ignore-file",
+    "ignore-error",
+    "env-file",
     "password-file",
     "isolate",
     "hosts",

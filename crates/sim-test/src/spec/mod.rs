@@ -4,6 +4,7 @@ mod claims;
 mod classes;
 mod commands;
 mod dependency;
+mod dotenv;
 mod environment;
 mod error;
 mod file;
@@ -21,6 +22,7 @@ mod waivers;
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Formatter};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use seedlog::config::suggestion;
@@ -44,7 +46,8 @@ use crate::claim::{Claim, Kind};
 use crate::fault::Class;
 use crate::history::Destination;
 use crate::plan::Shard;
-use crate::secrets::Secrets;
+use crate::recording::Recorder;
+use crate::secrets::{Secrets, Variables};
 
 const DEFAULT_PARTITIONS: u32 = 2;
 const MAX_INSTANCES: u32 = 8;
@@ -118,6 +121,9 @@ pub struct Test {
     pub(crate) application_directory: PathBuf,
     pub(crate) kafka: Option<KafkaOptions>,
     pub(crate) secrets: Secrets,
+    /// The variables of `--env-file` that the environment does not have.
+    pub(crate) file_variables: Variables,
+    pub(crate) recorder: Option<Arc<Recorder>>,
     pub(crate) tls: seedlog_logins::Tls,
     pub(crate) templates: Vec<ConfigTemplate>,
     pub(crate) services: Vec<Service>,
@@ -344,7 +350,9 @@ impl Test {
         let processes = spec.processes()?;
         let claimed = claims::options(&spec)?;
         stores::check(&spec, &options)?;
-        environment::check_variables(&spec, &options)?;
+        let directory = spec.directory.clone().unwrap_or_else(|| ".".into());
+        let file_variables = dotenv::read_files(&options.env_file, &directory)?;
+        environment::check_variables(&spec, &options, &file_variables)?;
         // The faults of a replay file also apply to another command.
         if let [only] = &processes[..] {
             spec.fault.iter_mut().flatten().for_each(|fault| fault.process.clone_from(&only.name));
@@ -358,10 +366,17 @@ impl Test {
         let cluster = setup.scenario().map_err(SpecError::Cluster)?;
         let is_replicated = cluster.cluster.brokers >= 3;
         add_defaults(&mut setup, is_replicated)?;
-        let directory = spec.directory.clone().unwrap_or_else(|| ".".into());
+
         let application_directory = if runs_here { ".".into() } else { directory.clone() };
         let mut test = Test {
-            secrets: commands::find_secrets(&spec, &options, &application_directory)?,
+            secrets: commands::find_secrets(
+                &spec,
+                &options,
+                &application_directory,
+                &file_variables,
+            )?,
+            file_variables,
+            recorder: None,
             services: spec.services()?,
             hosts: Vec::new(),
             failing_routes: Vec::new(),
@@ -390,7 +405,7 @@ impl Test {
         test.add_failing_routes()?;
         test.hosts = test.parse_hosts()?;
         test.check_waivers()?;
-        test.add_template_secrets();
+        test.add_file_secrets();
         test.add_passwords()?;
         Ok(test)
     }

@@ -278,7 +278,7 @@ pub struct SearchOptions {
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub ignore_topic: Vec<String>,
     /// Calls that are not outputs, such as `api`, 'api POST /metrics' or 'PostgreSQL CALL refresh'.
-    /// An address such as 127.0.0.1:6379 names a server without a proxy. Can be repeated.
+    /// An address such as 127.0.0.1:6379 allows a server without a proxy. Can be repeated.
     #[arg(long, value_name = "DEPENDENCY [OPERATION]", help_heading = "Ignored writes")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub ignore_call: Vec<String>,
@@ -286,6 +286,21 @@ pub struct SearchOptions {
     #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = "Ignored writes")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub ignore_process: Vec<String>,
+    /// A file or a directory with tokens that is not an output, such as '{dir}/cache'. `*` stands
+    /// for any text. Can be repeated.
+    #[arg(long, value_name = "PATH", help_heading = "Ignored writes")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub ignore_file: Vec<String>,
+    /// Accept the logged errors that contain this text, even if most inputs cause one. Can be
+    /// repeated.
+    #[arg(long, value_name = "TEXT", help_heading = "Search")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub ignore_error: Vec<String>,
+    /// A file with NAME=VALUE lines for the environment of all commands. The test's own variables
+    /// and --env take precedence. Can be repeated.
+    #[arg(long, value_name = "FILE", help_heading = "Configuration")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub env_file: Vec<String>,
     /// The application's clock. The simulated one skips the time in which everything waits, so that
     /// faults can last for minutes [default: simulated where it works].
     #[arg(long, help_heading = "Search")]
@@ -318,6 +333,9 @@ impl SearchOptions {
             ignore_topic,
             ignore_call,
             ignore_process,
+            ignore_file,
+            ignore_error,
+            env_file,
             clock,
             schedule_seed,
             reruns,
@@ -325,7 +343,7 @@ impl SearchOptions {
         if self.faults.is_empty() {
             self.faults = faults;
         }
-        for file in &mut self.password_file {
+        for file in self.password_file.iter_mut().chain(&mut self.env_file) {
             *file = super::format::absolute(file.as_ref()).display().to_string();
         }
         self.password_file.extend(password_file);
@@ -344,6 +362,9 @@ impl SearchOptions {
         self.ignore_topic.splice(..0, ignore_topic);
         self.ignore_call.splice(..0, ignore_call);
         self.ignore_process.splice(..0, ignore_process);
+        self.ignore_file.splice(..0, ignore_file);
+        self.ignore_error.splice(..0, ignore_error);
+        self.env_file.splice(..0, env_file);
     }
 }
 

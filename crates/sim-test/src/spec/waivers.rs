@@ -6,6 +6,7 @@ use seedlog::config::suggestion;
 
 use super::error::SpecError;
 use super::{Backend, Test};
+use crate::history::HostPort;
 
 fn check_name(option: &str, kind: &str, name: &str, known: &[&str]) -> Result<(), SpecError> {
     if known.contains(&name) {
@@ -48,7 +49,7 @@ impl Test {
         let products = Vec::from_iter(self.products());
         known.extend(products.iter().map(|product| product.name));
         for call in &mut self.options.ignore_call {
-            if call.parse::<SocketAddr>().is_ok() {
+            if HostPort::parse(call).is_some() || call.starts_with(['/', '.']) {
                 continue;
             }
             let mut words: Vec<&str> = call.split_whitespace().collect();

@@ -110,6 +110,8 @@ pub enum Client {
         /// Whether any trial had sent an input.
         had_inputs: bool,
     },
+    /// A process of the application, whose connection did not reach the server.
+    Refused { process: String },
     /// The command of this option.
     Script(&'static str),
 }
@@ -144,11 +146,15 @@ impl Display for Bypass {
             UserServer::Http(name) | UserServer::Tcp(name) => name,
         };
         let name = match client {
-            Client::Application { process, .. } => process.as_str(),
+            Client::Refused { process } | Client::Application { process, .. } => process.as_str(),
             Client::Script(option) => option,
         };
-        write!(f, "{option}: {name} connected to {peer} without the proxy")?;
-        if matches!(client, Client::Script(_)) {
+        let is_refused = matches!(client, Client::Refused { .. });
+        let verb = if is_refused { "tried to connect" } else { "connected" };
+        write!(f, "{option}: {name} {verb} to {peer} without the proxy")?;
+        if is_refused {
+            f.write_str(", which the test refused")?;
+        } else if matches!(client, Client::Script(_)) {
             write!(f, ", and may have changed {data} there")?;
         } else if matches!(client, Client::Application { had_inputs: true, .. }) {
             let first = crate::inputs::token(0);

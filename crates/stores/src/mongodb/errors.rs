@@ -1,60 +1,11 @@
 //! The errors that a test injects, with the labels by which drivers decide to retry.
 
+pub use seedlog_catalog::stores::{NOT_ATTEMPTED, WRITE_CONFLICT};
 use seedlog_proxy::ErrorKind;
 
 use super::bson::{Document, Value, document};
-use crate::product::{ErrorCode, Site};
 
-pub const WRITE_CONFLICT: &str = "112";
 pub const NO_SUCH_TRANSACTION: &str = "251";
-/// Stands for the code of an item that follows a failed one in an ordered write.
-pub const NOT_ATTEMPTED: &str = "not attempted";
-
-pub const ERRORS: &[ErrorCode] = &[
-    // Outside a transaction, the server itself retries after a conflict.
-    ErrorCode {
-        kind: ErrorKind::Conflict,
-        code: WRITE_CONFLICT,
-        description: "a write conflict",
-        sites: &[Site::TransactionWrite],
-    },
-    ErrorCode {
-        kind: ErrorKind::ReadOnly,
-        code: "10107",
-        description: "a NotWritablePrimary error",
-        sites: &[Site::Write, Site::TransactionWrite, Site::Commit],
-    },
-    ErrorCode {
-        kind: ErrorKind::PrimaryReplaced,
-        code: "11602",
-        description: "an interruption by a change of the primary",
-        sites: &[Site::Read, Site::Write, Site::TransactionWrite, Site::Commit],
-    },
-    ErrorCode {
-        kind: ErrorKind::UnknownCommit,
-        code: "64",
-        description: "a write concern error",
-        sites: &[Site::Write, Site::Commit],
-    },
-    ErrorCode {
-        kind: ErrorKind::PartialBulk,
-        code: "6",
-        description: "a write error",
-        sites: &[Site::BulkItem],
-    },
-    ErrorCode {
-        kind: ErrorKind::PartialBulk,
-        code: NOT_ATTEMPTED,
-        description: "the error of an earlier item of its ordered write",
-        sites: &[],
-    },
-    ErrorCode {
-        kind: ErrorKind::DuplicateKey,
-        code: "11000",
-        description: "a duplicate key error",
-        sites: &[],
-    },
-];
 
 fn error(code: i32, name: &str, message: &str) -> Document {
     document!("code" => code, "codeName" => name, "errmsg" => message)

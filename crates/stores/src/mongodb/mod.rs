@@ -23,13 +23,9 @@ mod tests;
 mod text;
 mod wire;
 
-use crate::product::{Idioms, Product, Variable, Words};
+use crate::product::{Product, Variable};
 
 pub static MONGODB: Product = Product {
-    name: "MongoDB",
-    option: "mongodb",
-    usage: "--mongodb",
-    default_port: 27017,
     placeholders: &[
         "mongodb",
         "mongodb-host",
@@ -56,22 +52,5 @@ pub static MONGODB: Product = Product {
         Variable { value: "{mongodb-port}", names: &["MONGODB_PORT", "MONGO_PORT"] },
     ],
     removed_variables: &[],
-    words: Words {
-        table: "collection",
-        row: "document",
-        transaction: "transaction",
-        error_code: "error",
-    },
-    idioms: Idioms {
-        insert_once: "an upsert whose _id or unique key comes from the input",
-        atomic_update: "$inc, or a version in the filter of the update",
-        atomic_writes: "one transaction or one document",
-        confirmed_writes: "the write concern w=majority",
-    },
-    errors: errors::ERRORS,
-    not_tested: &[
-        "the rollback of writes with w=1 after a failover",
-        "stale reads from a secondary",
-    ],
-    prepare: store::prepare,
+    ..Product::new(&seedlog_catalog::stores::MONGODB, store::prepare)
 };

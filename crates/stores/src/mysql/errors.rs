@@ -3,41 +3,12 @@
 use seedlog_proxy::ErrorKind;
 
 use super::wire::response::ServerError;
-use crate::product::{ErrorCode, Site};
 
 pub const UNKNOWN_DATABASE: u16 = 1049;
 pub const UNKNOWN_TABLE: u16 = 1146;
 pub const MISSING_PRIVILEGE: u16 = 1227;
 /// The code that drivers give to a connection that closes during a query.
 pub const LOST_CONNECTION: u16 = 2013;
-
-pub const ERRORS: &[ErrorCode] = &[
-    ErrorCode {
-        kind: ErrorKind::Conflict,
-        code: "1213",
-        description: "a deadlock",
-        // A Galera cluster reports a conflict at the commit with this error.
-        sites: &[Site::LockingRead, Site::Write, Site::TransactionWrite, Site::Commit],
-    },
-    ErrorCode {
-        kind: ErrorKind::LockTimeout,
-        code: "1205",
-        description: "a lock wait timeout",
-        sites: &[Site::LockingRead, Site::Write, Site::TransactionWrite],
-    },
-    ErrorCode {
-        kind: ErrorKind::ReadOnly,
-        code: "1290",
-        description: "a read-only error",
-        sites: &[Site::LockingRead, Site::Write, Site::TransactionWrite, Site::Commit],
-    },
-    ErrorCode {
-        kind: ErrorKind::DuplicateKey,
-        code: "1062",
-        description: "a duplicate key",
-        sites: &[],
-    },
-];
 
 /// Returns an error as the server words it, because some applications match the message.
 pub fn injected(kind: ErrorKind) -> ServerError {

@@ -26,24 +26,11 @@ mod store;
 mod tests;
 mod wire;
 
-use crate::product::{Idioms, Product, Words};
+use crate::product::Product;
 
 pub static MYSQL: Product = Product {
-    name: "MySQL",
-    option: "mysql",
-    usage: "--mysql FILE.sql",
-    default_port: 3306,
     placeholders: environment::PLACEHOLDERS,
     variables: environment::VARIABLES,
     removed_variables: &["MYSQL_UNIX_PORT"],
-    words: Words { table: "table", row: "row", transaction: "transaction", error_code: "error" },
-    idioms: Idioms {
-        insert_once: "a unique key and INSERT IGNORE or ON DUPLICATE KEY UPDATE",
-        atomic_update: "SET n = n + 1 or SELECT FOR UPDATE",
-        atomic_writes: "one transaction",
-        confirmed_writes: "innodb_flush_log_at_trx_commit = 1",
-    },
-    errors: errors::ERRORS,
-    not_tested: &["a failover that loses commits", "stale reads from a replica"],
-    prepare: store::prepare,
+    ..Product::new(&seedlog_catalog::stores::MYSQL, store::prepare)
 };

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Mutex};
 
+pub use seedlog_catalog::stores::WATCH_FAILED;
 use seedlog_proxy::resp::{Value, number};
 use seedlog_proxy::{
     Address, Decision, ErrorKind, Framing, Link, Peer, Request, Response, Session, TLS_HANDSHAKE,
@@ -17,8 +18,6 @@ use super::journal::Located;
 use super::statements::Description;
 use super::tracker::Tracker;
 
-/// Stands for the null reply to EXEC, which has no error code.
-pub const WATCH_FAILED: &str = "WATCH";
 pub const REMOTE_COMMANDS: [&str; 3] = ["MIGRATE", "REPLICAOF", "SLAVEOF"];
 const EXEC_ABORTED: &str = "EXECABORT Transaction discarded because of: ";
 const MAX_INLINE_COMMAND: usize = 64 << 10;

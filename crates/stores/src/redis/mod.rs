@@ -17,15 +17,9 @@ mod tables;
 mod tests;
 mod tracker;
 
-use seedlog_proxy::ErrorKind;
-
-use crate::product::{ErrorCode, Idioms, Product, Site, Variable, Words};
+use crate::product::{Product, Variable};
 
 pub static REDIS: Product = Product {
-    name: "Redis",
-    option: "redis",
-    usage: "--redis",
-    default_port: 6379,
     placeholders: &["redis", "redis-host", "redis-port"],
     variables: &[
         Variable {
@@ -57,39 +51,5 @@ pub static REDIS: Product = Product {
         "SPRING_REDIS_SENTINEL_MASTER",
         "SPRING_REDIS_SENTINEL_NODES",
     ],
-    words: Words { table: "key", row: "item", transaction: "transaction", error_code: "error" },
-    idioms: Idioms {
-        insert_once: "a script that writes only if SET NX of a marker succeeds",
-        atomic_update: "INCRBY, a script, or WATCH",
-        atomic_writes: "one script or one MULTI with WATCH",
-        confirmed_writes: "CLIENT REPLY ON",
-    },
-    errors: &[
-        ErrorCode {
-            kind: ErrorKind::Conflict,
-            code: connection::WATCH_FAILED,
-            description: "a conflict on a watched key",
-            sites: &[Site::GuardedCommit],
-        },
-        ErrorCode {
-            kind: ErrorKind::ReadOnly,
-            code: "READONLY",
-            description: "a read-only error",
-            sites: &[Site::Write],
-        },
-        ErrorCode {
-            kind: ErrorKind::PrimaryReplaced,
-            code: "LOADING",
-            description: "the error of a server that is still loading",
-            sites: &[Site::Read, Site::Write],
-        },
-        ErrorCode {
-            kind: ErrorKind::PartialBulk,
-            code: "OOM",
-            description: "an out-of-memory error",
-            sites: &[Site::BulkItem],
-        },
-    ],
-    not_tested: &["a failover that loses writes", "the eviction of keys"],
-    prepare: server::prepare,
+    ..Product::new(&seedlog_catalog::stores::REDIS, server::prepare)
 };

@@ -34,9 +34,10 @@ use super::producer::{CLIENT, Call, InputProducer, Recipient, TRANSACTIONAL_ID, 
 use super::recorder::{Recorder, add_software};
 use super::status::{Lookups, record_lookup};
 use super::{Cluster, ClusterError, ClusterStatus, Firing, OpenTransaction, session_timeout};
-use crate::event::{EventKind, Instance};
+use crate::event::EventKind;
 use crate::history::{History, Name, Partition, Reader};
 use crate::inputs::{Input, Inputs};
+use crate::instance::Instance;
 use crate::process::lock;
 use crate::spec::Test;
 

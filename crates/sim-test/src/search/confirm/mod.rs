@@ -21,7 +21,7 @@ use crate::claim::Kind;
 use crate::clock::{ClockKind, Schedule};
 use crate::coverage::{Coverage, Example, round_of};
 use crate::diagnosis::{Cause, Diagnosis, diagnose};
-use crate::fault::{Action, Fault, InputState, Target, When};
+use crate::fault::{Action, Fault, InputState, Target, When, describe_all};
 use crate::pace::Pace;
 use crate::plan::{Case, Position, states_at_kill};
 use crate::report::describe_rounds;
@@ -40,14 +40,53 @@ pub struct Suspect {
     pub example: Example,
     pub found_after: Duration,
     /// That of the example's round.
-    measurement: Measurement,
+    pub measurement: Measurement,
 }
 
 impl Suspect {
+    pub fn describe_unconfirmed(&self) -> String {
+        let hint = if self.example.trial.history.clock.is_simulated() {
+            "; if the simulated clock has caused that, pass --clock real"
+        } else {
+            ""
+        };
+        format!(
+            "in one trial, {} after {}, and no rerun has confirmed it{hint}",
+            self.diagnosis.summary,
+            describe_all(self.example.faults())
+        )
+    }
+
     /// Returns the number of its case.
     pub fn id(&self) -> usize {
         self.example.trial.rounds.get(self.example.round).map_or(0, |round| round.job.id)
     }
+}
+
+/// Returns a suspect for each claim that a trial has violated.
+pub fn suspects(
+    baseline: &Baseline,
+    trial: &Finished,
+    judgment: &Judgment,
+    measurements: &[Measurement],
+    found_after: Duration,
+) -> Vec<Suspect> {
+    // The missing output may have been meant for the refused server.
+    if trial.history.has_refused_connection() {
+        return Vec::new();
+    }
+    let claims = &baseline.scope.claims;
+    let mut suspects = Vec::new();
+    for violation in judgment.violations(claims) {
+        let round = round_of(trial, judgment, violation);
+        suspects.push(Suspect {
+            diagnosis: diagnose(baseline, &trial.history, judgment, violation),
+            example: Example { trial: trial.clone(), round },
+            found_after,
+            measurement: measurements.get(round).cloned().unwrap_or_default(),
+        });
+    }
+    suspects
 }
 
 /// Splits the faults of a replay file into its rounds. There is at least one.
@@ -142,20 +181,9 @@ impl Search<'_> {
         judgment: &Judgment,
         measurements: &[Measurement],
     ) -> Vec<Suspect> {
-        // The missing output may have been meant for the refused server.
-        if trial.history.has_refused_connection() {
-            return Vec::new();
-        }
-        let claims = &self.context.test.claims;
-        let mut suspects = Vec::new();
-        for violation in judgment.violations(claims) {
-            let round = round_of(trial, judgment, violation);
-            suspects.push(Suspect {
-                diagnosis: diagnose(baseline, &trial.history, judgment, violation),
-                example: Example { trial: trial.clone(), round },
-                found_after: self.started.elapsed(),
-                measurement: measurements.get(round).cloned().unwrap_or_default(),
-            });
+        let suspects = suspects(baseline, trial, judgment, measurements, self.started.elapsed());
+        if let Some(suspect) = suspects.iter().find(|suspect| !self.is_skipped(suspect)) {
+            self.note_failure(suspect.describe_unconfirmed());
         }
         suspects
     }
@@ -502,8 +530,10 @@ fn finding(Attempt { faults, reruns, mut failures }: Attempt, found_after: Durat
     let rank =
         |cause: Cause| (cause != Cause::Unknown, causes.iter().filter(|it| **it == cause).count());
     let best = (0..causes.len()).rev().max_by_key(|index| rank(causes[*index])).unwrap_or(0);
+    let evidence = failures.iter().map(|failure| failure.example.trial.id).collect();
     let Suspect { diagnosis, example, measurement, .. } = failures.swap_remove(best);
     Finding {
+        evidence,
         diagnosis,
         waited: example.trial.idle,
         trial: example.trial,

@@ -4,12 +4,12 @@ use seedlog_sim_run::delivery::counted;
 
 use super::{CONFIRMING, Doubtful, finding, has_result};
 use crate::baseline::Baseline;
-use crate::blind_spots::blind_spots;
 use crate::clock::Schedule;
 use crate::coverage::Example;
 use crate::fault::{Fault, describe_all};
+use crate::inventory::Inventory;
 use crate::plan::{Plan, Scope, Shard, at_corresponding_calls, in_transaction, states_at_kill};
-use crate::report::{number, undecided_by_judgment};
+use crate::report::number;
 use crate::search::kafka::PAUSE_CAVEAT;
 use crate::search::{Finding, Results, Search, SearchError, Undecided};
 use crate::trial::{End, Finished};
@@ -105,9 +105,7 @@ impl Search<'_> {
             results.sample = Some(last_round(trial));
         }
         results.undecided.extend(all.iter().find_map(Series::undecided));
-        results.undecided.extend(undecided_by_judgment(&results.coverage));
-        let claims = &self.context.test.claims;
-        results.undecided.extend(blind_spots(baseline, claims).into_iter().map(Undecided::new));
+
         Ok(())
     }
 
@@ -230,7 +228,12 @@ impl Search<'_> {
     }
 
     fn is_in_vain(&self, baseline: &Baseline, series: &Series) -> bool {
-        series.has_always_missed() && self.violation(baseline, series).is_none()
+        let has_unknown_write = series.trials.iter().any(|trial| {
+            Inventory::of_trial(baseline, &trial.history, trial.settled).unknown().next().is_some()
+        });
+        series.has_always_missed()
+            && !has_unknown_write
+            && self.violation(baseline, series).is_none()
     }
 
     fn count_trials(&self, baseline: &Baseline, all: &[Series], results: &mut Results) {
@@ -238,6 +241,7 @@ impl Search<'_> {
         for trial in trials.clone() {
             let judgment = judge(baseline, &trial.history, 0, trial.settled);
             results.coverage.add(baseline, &self.context.test.claims, trial, &judgment);
+            results.counted.push(trial.id);
         }
         let mut suspects = trials.flat_map(|trial| self.suspects_in(baseline, trial));
         if let Some(suspect) = suspects.find(|suspect| self.is_skipped(suspect)) {

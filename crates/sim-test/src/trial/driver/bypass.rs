@@ -1,62 +1,30 @@
-//! Stops the test if a command connects to a server of the user without the proxy.
+//! Stops the test if a command connects to a server of the user without the proxy. It samples the
+//! sockets of the commands that do not pass the `gate`.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant as RealInstant};
 
 use seedlog_clock::Clock;
-use seedlog_stores::POSTGRES;
 
 use super::Context;
 use super::instances::{Instances, SAMPLE_INTERVAL, Throttle};
-use crate::event::Instance;
-use crate::process::{Endpoint, Group, Peer, SocketWatcher, lock};
-use crate::spec::{Backend, Service};
-use crate::trial::error::{Bypass, Client, UserServer};
+use super::policy::Policy;
+use crate::instance::Instance;
+use crate::process::{Group, SocketWatcher, lock};
+use crate::trial::error::{Bypass, Client};
 
 /// The time between two looks for new sockets. An application that connects for each record shows
 /// that without faults, so those runs look much more often.
 const NORMAL_INTERVAL: Duration = Duration::from_millis(1);
 const FAULT_INTERVAL: Duration = Duration::from_millis(10);
 
-struct Protected {
-    server: UserServer,
-    addresses: Vec<SocketAddr>,
-}
-
-impl Protected {
-    fn is_reached_by(&self, peer: &Peer) -> bool {
-        let Some(peer) = peer.address() else { return false };
-        self.addresses.iter().any(|address| Endpoint::from(*address).may_be_at(peer))
-    }
-}
-
 /// The commands other than the application that are running, by their options.
 pub type Scripts<'a> = BTreeMap<&'static str, &'a Group<'a>>;
 
-fn protected_servers(context: &Context<'_>) -> Vec<Protected> {
-    let mut all = Vec::new();
-    if let Some(kafka) = context.kafka {
-        let addresses = kafka.brokers.values().chain(&kafka.bootstrap).copied().collect();
-        all.push(Protected { server: UserServer::Kafka, addresses });
-    }
-    for Service { name, backend } in &context.test.services {
-        match backend.clone() {
-            Backend::Stub => {}
-            Backend::Mock { addresses, .. } => {
-                all.push(Protected { server: UserServer::Http(name.clone()), addresses });
-            }
-            Backend::Tcp(addresses) => {
-                all.push(Protected { server: UserServer::Tcp(name.clone()), addresses });
-            }
-        }
-    }
-    all
-}
-
 pub struct Guard<'a> {
     context: &'a Context<'a>,
-    protected: Vec<Protected>,
+    policy: Arc<Policy>,
     watchers: BTreeMap<Instance, SocketWatcher>,
     interval: Duration,
     next_look: RealInstant,
@@ -64,10 +32,10 @@ pub struct Guard<'a> {
 }
 
 impl<'a> Guard<'a> {
-    pub fn new(context: &'a Context<'a>, is_normal: bool) -> Guard<'a> {
+    pub fn new(context: &'a Context<'a>, policy: Arc<Policy>, is_normal: bool) -> Guard<'a> {
         Guard {
             context,
-            protected: protected_servers(context),
+            policy,
             watchers: BTreeMap::new(),
             interval: if is_normal { NORMAL_INTERVAL } else { FAULT_INTERVAL },
             next_look: RealInstant::now(),
@@ -103,16 +71,16 @@ impl<'a> Guard<'a> {
     }
 
     fn is_idle(&self) -> bool {
-        self.context.test.options.isolate
-            || (self.protected.is_empty() && self.context.stores.is_empty())
+        self.context.test.options.isolate || !self.policy.protects_servers()
     }
 
     fn check_new(&mut self, instances: &Instances<'_>) -> Result<(), Bypass> {
+        if instances.gate.is_traced {
+            return Ok(());
+        }
         for (instance, group) in instances.groups() {
             for peer in self.watchers.entry(instance.clone()).or_default().new_peers(group) {
-                let found = self.protected.iter().find(|known| known.is_reached_by(&peer));
-                let found = found.map(|known| known.server.clone());
-                if let Some(server) = self.store_at(&peer).or(found) {
+                if let Some(server) = self.policy.user_server(&peer) {
                     let client = Client::Application {
                         process: instance.process().into(),
                         had_inputs: lock(self.context.first_write).is_some(),
@@ -132,28 +100,12 @@ impl<'a> Guard<'a> {
         for (option, group) in scripts {
             // Their processes end quickly, so each look lists them again.
             for peer in SocketWatcher::default().new_peers(group) {
-                if let Some(server) = self.store_at(&peer) {
+                if let Some(server) = self.policy.store_at(&peer) {
                     return Err(Bypass { server, client: Client::Script(option), peer });
                 }
             }
         }
         Ok(())
-    }
-
-    fn store_at(&self, peer: &Peer) -> Option<UserServer> {
-        let servers = self.context.user_postgres;
-        if servers.is_reached_by(peer) {
-            let server =
-                if servers.can_waive() { UserServer::OtherStore } else { UserServer::Store };
-            return Some(server(&POSTGRES));
-        }
-        let address = peer.address()?;
-        let mut others =
-            self.context.stores.iter().filter(|other| other.store.postgres().is_none());
-        let product = others.find(|other| other.product.default_port == address.port())?.product;
-        let named = self.context.test.named_addresses();
-        let is_named = named.into_iter().any(|named| Endpoint::from(named).may_be_at(address));
-        (!is_named).then_some(UserServer::OtherStore(product))
     }
 }
 

@@ -10,13 +10,15 @@ use seedlog_clock::Clock;
 use seedlog_isolation::Network;
 
 use super::Context;
+use super::files::{self, Root};
+use super::gate::Gate;
 use super::networks::listening_ports;
 use super::router::{TrialRouter, brokers};
 use crate::cluster::Cluster;
 use crate::dependency::Proxies;
-use crate::event::Instance;
-use crate::history::{ErrorCounts, History};
-use crate::process::{Group, Log, Parameters, port};
+use crate::history::{ErrorCounts, History, WrittenFile};
+use crate::instance::Instance;
+use crate::process::{Group, Log, Parameters, lock, port};
 use crate::trial::error::Fatal;
 use crate::trial::machine::{Event, Port, Probe};
 use crate::trial::record::{Note, Observations};
@@ -86,6 +88,7 @@ pub struct Instances<'a> {
     parameters: Parameters,
     /// The router of the other commands, if the trial is isolated.
     pub router: Option<TrialRouter>,
+    pub gate: Arc<Gate>,
     running: BTreeMap<Instance, Running<'a>>,
     logs: BTreeMap<Instance, Log>,
     /// The addresses of the cluster.
@@ -102,8 +105,10 @@ impl<'a> Instances<'a> {
         context: &'a Context<'a>,
         parameters: Parameters,
         router: Option<TrialRouter>,
+        gate: Arc<Gate>,
     ) -> Instances<'a> {
         Instances {
+            gate,
             context,
             router,
             running: BTreeMap::new(),
@@ -143,6 +148,7 @@ impl<'a> Instances<'a> {
             bootstrap,
             dependencies: proxies.listen(Some(&instance)).map_err(Fatal::Dependency)?,
             instance: Some(number),
+            observer: Some(self.gate.observer(instance.process())),
             http_port: Some(http_port),
             ..self.parameters.clone()
         };
@@ -227,9 +233,11 @@ impl<'a> Instances<'a> {
         self.logs.values().map(Log::errors).sum()
     }
 
-    /// Records the connections of an isolated trial.
+    /// Records the connections that have passed the gate or a private network.
     pub fn record_connections(&mut self, history: &mut History) -> Result<(), Fatal> {
-        let Some(TrialRouter { networks, .. }) = &self.router else { return Ok(()) };
+        let Some(TrialRouter { networks, .. }) = &self.router else {
+            return Ok(self.gate.record(history)?);
+        };
         // The refused address may be that of a process which has started since.
         if history.has_refused_connection() {
             self.listing.run(|| networks.listeners());
@@ -256,6 +264,36 @@ impl<'a> Instances<'a> {
             }
         }
         self.running.clear();
+        history.files = self.written_files();
         notes
+    }
+
+    /// Returns the errors that the instances have logged with the token of each input.
+    pub fn input_errors(&self) -> BTreeMap<usize, Vec<String>> {
+        let mut errors: BTreeMap<usize, Vec<String>> = BTreeMap::new();
+        for line in self.logs.values().flat_map(Log::input_errors) {
+            for input in BTreeSet::from_iter(self.context.inputs.finder.in_line(line.as_bytes())) {
+                errors.entry(input).or_default().push(line.clone());
+            }
+        }
+        errors
+    }
+
+    fn written_files(&mut self) -> BTreeMap<String, WrittenFile> {
+        let Context { test, inputs, workspace, .. } = *self.context;
+        let mut paths = std::mem::take(&mut *lock(&self.gate.files));
+        paths.extend(self.observations.files.iter().cloned());
+        if !self.gate.is_traced {
+            paths.extend(files::files_in(&self.parameters.directory));
+        }
+        let shared =
+            paths.iter().filter(|path| !path.starts_with(&workspace.directory) && path.is_file());
+        self.observations.files.extend(shared.cloned());
+        let roots = [
+            Root { path: &self.parameters.directory, label: "{dir}" },
+            Root { path: &self.parameters.temporary, label: "$TMPDIR" },
+            Root { path: &test.application_directory, label: "" },
+        ];
+        files::survey(&paths, &roots, &inputs.finder)
     }
 }

@@ -1,10 +1,14 @@
 //! Connects a trial to its cluster, its proxies and its `instances`, and watches for a `bypass`.
 //! With the simulated clock, `skipping` serves them. With `--isolate`, they run in private
-//! `networks`, each of which has a `router`.
+//! `networks`, each of which has a `router`. Otherwise a `gate` applies the `policy` for other
+//! servers. At the end, the written `files` are searched for tokens.
 
 mod bypass;
+mod files;
+mod gate;
 mod instances;
 mod networks;
+mod policy;
 mod router;
 mod skipping;
 
@@ -21,8 +25,10 @@ use seedlog_sim_live::server::RegistryServer;
 use tracing::{info, info_span};
 
 use self::bypass::{Guard, Scripts};
+use self::gate::Gate;
 use self::instances::Instances;
 use self::networks::Networks;
+use self::policy::{Policy, is_same_server};
 use self::router::{TrialRouter, brokers};
 use self::skipping::Skipping;
 use super::error::{Fatal, Stall, Stop};
@@ -33,8 +39,9 @@ use crate::cluster::{Cluster, ClusterError, Firing, Kafka, KafkaCluster, Simulat
 use crate::dependency::{PreparedStore, Proxies, ProxyAction, TrialStores, postgres_server};
 use crate::history::History;
 use crate::inputs::Inputs;
+use crate::obstacle::failed_login;
 use crate::process::{
-    COMMAND_TIMEOUT, Group, Parameters, Script, UserPostgres, Workspace, describe, lock,
+    COMMAND_TIMEOUT, Group, Parameters, Peer, Script, UserPostgres, Workspace, describe, lock,
 };
 use crate::sink::{Sink, write_inputs};
 use crate::source::{CommandSource, HttpSource, Source, TopicSource};
@@ -50,6 +57,21 @@ const SIMULATED_STAGGER: Duration = Duration::from_secs(3 * 3_600 + 7 * 60 + 11)
 /// The time in which the listeners of a cluster close.
 const CLOSE_TIME: Duration = Duration::from_millis(50);
 
+/// Set to 0, it keeps a test with the real clock from tracing the application.
+const TRACE_VARIABLE: &str = "SEEDLOG_TRACE";
+
+/// What the trials of a test tell each other and the search, also across a change of the clock.
+#[derive(Default)]
+pub struct Shared {
+    finished: AtomicUsize,
+    /// The servers that `--check` connects to. The application may use them too.
+    checked_servers: Mutex<Vec<Peer>>,
+    /// The distinct lines to show while trials run.
+    pub warnings: Mutex<Vec<String>>,
+    /// The first failure that any trial has shown. The test cannot hold after it.
+    pub first_failure: Mutex<Option<String>>,
+}
+
 /// What all trials of a test share.
 pub struct Context<'a> {
     pub test: &'a Test,
@@ -62,6 +84,9 @@ pub struct Context<'a> {
     pub kafka: Option<&'a Kafka>,
     /// Whether trials record their clusters.
     pub records: bool,
+    /// Whether the application can be traced with the real clock.
+    pub may_trace: bool,
+    pub shared: &'a Shared,
     pub trials: &'a AtomicUsize,
     /// The number of trials whose application has not fetched yet.
     pub starting: &'a AtomicUsize,
@@ -84,6 +109,15 @@ impl<'a> Context<'a> {
                 test, registry, recording, inputs, history, clock,
             )?),
         })
+    }
+
+    fn new_clock(&self) -> Result<Clock, Fatal> {
+        if self.clock.is_simulated() {
+            return Ok(Clock::simulated()?);
+        }
+        let may_trace =
+            self.may_trace && std::env::var_os(TRACE_VARIABLE).is_none_or(|value| value != "0");
+        Ok(may_trace.then(Clock::traced).and_then(Result::ok).unwrap_or_default())
     }
 
     fn staggers_clocks(&self) -> bool {
@@ -221,7 +255,7 @@ fn drive_once(
 ) -> Result<Finished, Fatal> {
     let number = context.trials.fetch_add(1, Ordering::Relaxed);
     let _span = info_span!("trial", number).entered();
-    let clock = if context.clock.is_simulated() { Clock::simulated()? } else { Clock::real() };
+    let clock = context.new_clock()?;
     let is_normal = matches!(purpose, Purpose::Normal { .. });
     if is_normal && context.staggers_clocks() && number % 2 == 1 {
         clock.skip_to(clock.now() + SIMULATED_STAGGER);
@@ -240,18 +274,40 @@ fn drive_once(
             clock: context.clock,
             schedule: context.schedule,
         },
-        purpose,
+        purpose.clone(),
     );
     let mut driver = Driver::new(context, caller, clock, trial, &root, recording.clone())?;
     let stop = driver.run().err();
-    let finished = driver.finish(stop)?;
+    let is_declared_by_check = driver.trial.job().is_none() && driver.check_uses_refused_servers();
+    let mut finished = driver.finish(stop)?;
     info!(end = %context.test.redact(&format!("{:?}", finished.end)), "the trial ends");
     let _ = std::fs::remove_dir_all(root);
     // The next trial needs the same ports.
     if context.test.spec.port.is_some() {
         std::thread::sleep(CLOSE_TIME);
     }
+    if is_declared_by_check {
+        return drive_once(context, purpose, caller);
+    }
+    warn_of_servers(context, &finished.history);
+    finished.id = context.shared.finished.fetch_add(1, Ordering::Relaxed);
+    if let Some(recorder) = &context.test.recorder
+        && let Some(log) = finished.history.take_log()
+    {
+        recorder.add_trial(finished.with_history(log), &context.test.secrets);
+    }
     Ok(Finished { recording, ..finished })
+}
+
+fn warn_of_servers(context: &Context<'_>, history: &History) {
+    let undeclared =
+        history.connections.iter().filter(|attempt| attempt.is_obstacle() && !attempt.is_isolated);
+    for warning in undeclared.map(|attempt| attempt.refusal()) {
+        let mut warnings = lock(&context.shared.warnings);
+        if !warnings.contains(&warning) {
+            warnings.push(warning);
+        }
+    }
 }
 
 fn create_files(context: &Context<'_>, parameters: &Parameters) -> Result<(), Fatal> {
@@ -305,6 +361,7 @@ impl<'a> Driver<'a> {
             registry: registry.url(),
             redirected: context.user_postgres.redirected.clone(),
             variables: test.spec.env.clone(),
+            file_variables: test.file_variables.clone(),
             clock: clock.clone(),
             ..Parameters::default()
         };
@@ -316,17 +373,19 @@ impl<'a> Driver<'a> {
             registry: registry.clone(),
             proxies: proxies.addresses(None),
         });
+        let policy = Arc::new(Policy::new(context));
+        let gate = Gate::new(&clock, router.is_none().then(|| policy.clone()));
         Ok(Driver {
             context,
             caller,
             deadline: Some(Instant::ZERO),
             starting,
             rules: BTreeSet::new(),
-            guard: Guard::new(context, trial.job().is_none()),
+            guard: Guard::new(context, policy, trial.job().is_none()),
             reset: None,
             source: context.source(&parameters, router.as_ref())?,
             sink: context.sink(&parameters, router.as_ref())?,
-            instances: Instances::new(context, parameters.clone(), router),
+            instances: Instances::new(context, parameters.clone(), router, gate),
             trial,
             parameters,
             cluster,
@@ -365,6 +424,18 @@ impl<'a> Driver<'a> {
         Ok(())
     }
 
+    /// Returns whether servers were refused, and `--check` connects to all of them. Later trials
+    /// may then use them.
+    fn check_uses_refused_servers(&self) -> bool {
+        let refused = self.instances.gate.undeclared();
+        let sink = self.sink.as_ref().filter(|_| !refused.is_empty());
+        let Some(servers) = sink.and_then(|sink| gate::servers_of(&sink.script)) else {
+            return false;
+        };
+        lock(&self.context.shared.checked_servers).extend_from_slice(&servers);
+        refused.iter().all(|peer| servers.iter().any(|server| is_same_server(server, peer)))
+    }
+
     /// Looks for connections that bypass a proxy. Returns the real time until the next look.
     fn poll_guard(&mut self) -> Result<Duration, Fatal> {
         let mut scripts = Scripts::new();
@@ -372,7 +443,7 @@ impl<'a> Driver<'a> {
         let check = self.sink.as_ref().and_then(|sink| sink.running.as_ref());
         scripts.extend(check.map(|(_, group)| ("--check", group)));
         scripts.extend(self.source.command().map(|group| ("--send-command", group)));
-        if scripts.is_empty() && !self.clock.may_have_other_peers() {
+        if scripts.is_empty() && self.clock.is_traced() {
             return Ok(Duration::MAX);
         }
         Ok(self.guard.poll(&self.instances, &scripts)?)
@@ -402,6 +473,11 @@ impl<'a> Driver<'a> {
         let refused_at = history.refused_at.unwrap_or(self.cluster.now());
         history.refused_at = history.has_refused_connection().then_some(refused_at);
         history.has_outside_server |= !self.clock.outside_servers().is_empty();
+        if self.trial.job().is_some() {
+            warn_of_servers(self.context, self.trial.history());
+        } else if !self.instances.gate.undeclared().is_empty() {
+            return Err(Stall::NoProgress.into());
+        }
         self.poll_source_and_tables()
     }
 
@@ -438,7 +514,7 @@ impl<'a> Driver<'a> {
         self.instances.record_connections(self.trial.history_mut())?;
         let refused = self.trial.history().connections.iter().find(|attempt| attempt.is_obstacle());
         reasons.extend(
-            refused.map(|attempt| format!("--isolate refused {attempt}; {}", attempt.next_step())),
+            refused.map(|attempt| format!("--isolate refused {attempt}; {}", attempt.next_step)),
         );
         Err(Fatal::Reset(reasons.join("; ")))
     }
@@ -576,6 +652,9 @@ impl<'a> Driver<'a> {
     /// Ends the processes, and returns what was recorded.
     fn finish(mut self, stop: Option<Stop>) -> Result<Finished, Fatal> {
         let bypass = self.guard.check(&self.instances);
+        if self.trial.job().is_none() {
+            self.trial.history_mut().input_errors = self.instances.input_errors();
+        }
         let history = self.trial.history_mut();
         self.cluster.finish(history);
         self.instances.record_connections(history)?;
@@ -595,15 +674,21 @@ impl<'a> Driver<'a> {
         if let Some(router) = &self.instances.router {
             observations.problems.extend(router.networks.tls_problems());
         }
-        observations.login_failure = self.cluster.status().login_failure;
+        observations.login_failure = self.cluster.status().login_failure.as_ref().map(failed_login);
         observations.usage = self.proxies.usage();
         observations.connections = self.proxies.max_connections();
         observations.clock = ClockUsage {
             real: self.started.elapsed(),
             skipped: self.clock.skipped() - self.skipped_at_start,
             idle_speed: self.skipping.idle_speed,
-            unsupported: self.clock.unsupported(),
-            outside_servers: self.clock.outside_servers().into_iter().collect(),
+            is_traced: self.clock.is_traced(),
+            unsupported: self.clock.unsupported().as_ref().map(ToString::to_string),
+            outside_servers: self
+                .clock
+                .outside_servers()
+                .into_iter()
+                .map(|(peer, time)| (peer.to_string(), time))
+                .collect(),
         };
         info!(clock = ?observations.clock);
         let protocol_error = self.cluster.protocol_error().map(Into::into);

@@ -10,9 +10,9 @@ use seedlog_clock::Clock;
 use seedlog_isolation::Network;
 use seedlog_logins::{Tls, TlsRelay};
 
-use crate::event::Instance;
-use crate::history::{ConnectionAttempt, ConnectionOutcome, History, HostPort};
-use crate::network::{Listeners, Opening, Routes};
+use crate::history::{ConnectionOutcome, History, HostPort};
+use crate::instance::Instance;
+use crate::network::{ConnectionAttempt, Listeners, Opening, Routes};
 use crate::process::lock;
 use crate::spec::Test;
 use crate::trial::error::Fatal;
@@ -169,7 +169,7 @@ impl Networks {
             {
                 attempt.outcome = ConnectionOutcome::Forwarded(process);
             }
-            attempt.add_to(&mut history.connections);
+            attempt.recorded().add_to(&mut history.connections);
         }
         state.failure.take().map_or(Ok(()), |error| Err(Fatal::Network(error)))
     }

@@ -13,11 +13,11 @@ use seedlog_sim_live::server::RegistryServer;
 use seedlog_stores::MYSQL;
 
 use super::networks::Networks;
-use crate::event::Instance;
-use crate::history::{
-    ConnectionAttempt, ConnectionOutcome, HostPort, Name, ServerKind, TrialServer,
+use crate::history::{ConnectionOutcome, HostPort, Name, TrialServer};
+use crate::instance::Instance;
+use crate::network::{
+    ConnectionAttempt, FirstPacket, Listeners, Opening, ServerKind, is_log_socket,
 };
-use crate::network::{FirstPacket, Listeners, Opening, is_log_socket};
 use crate::process::lock;
 use crate::source::Connector;
 use crate::trial::error::Fatal;

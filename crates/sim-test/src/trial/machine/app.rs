@@ -15,9 +15,9 @@ use super::records::RecordFaults;
 use super::supervisor::Supervisor;
 use crate::baseline::Baseline;
 use crate::clock::{ClockKind, Schedule};
-use crate::event::Instance;
-use crate::history::{Check, Destination, EventKind, History, Submission, Trace};
+use crate::history::{Check, EventKind, History, Journal, Observation, Observed, Submission};
 use crate::inputs::{Input, Inputs};
+use crate::instance::Instance;
 use crate::pace::{Limits, Pace};
 use crate::sink::Snapshot;
 use crate::spec::{Test, Transport};
@@ -96,14 +96,17 @@ pub struct App<'a> {
 }
 
 fn new_history(setup: Setup<'_>, baseline: Option<&Baseline>) -> History {
-    let mut history = History {
+    let observed = Observed {
+        control: setup.inputs.control,
         clock: setup.clock,
         schedule: setup.schedule,
         has_outside_server: !setup.test.outside_servers().is_empty(),
         is_fixed: setup.inputs.is_fixed,
         preloaded: setup.test.preloads.iter().map(|preload| preload.topic.name.clone()).collect(),
-        ..History::default()
+        ..Observed::default()
     };
+    let journal = setup.test.recorder.is_some().then(Journal::default);
+    let mut history = History { observed, journal, ..History::default() };
     if let Some(baseline) = baseline {
         history.stable_groups = Some(baseline.stable_groups.clone());
         history.lineage = baseline.history.lineage.for_trial();
@@ -154,7 +157,7 @@ impl<'a> App<'a> {
     }
 
     pub const fn is_simulated(&self) -> bool {
-        self.history.clock.is_simulated()
+        self.history.observed.clock.is_simulated()
     }
 
     pub const fn has_sink(&self) -> bool {
@@ -179,7 +182,7 @@ impl<'a> App<'a> {
             Speed::BusyAtStart
         };
         // An application that keeps exiting without work makes no progress by starting again.
-        let History { active, joined, .. } = self.history;
+        let Observed { active, joined, .. } = self.history.observed;
         let active = if self.supervisor.failed_starts > 0 { active } else { active.max(joined) };
         self.clock.advance(active, speed, self.status.skipped);
         self.watch_progress();
@@ -250,11 +253,14 @@ impl<'a> App<'a> {
             let mut record = self.inputs.get(number).map_err(Fatal::Input)?;
             record.pad(bytes.min(self.inputs.limits.max_batch_bytes / 2));
             let key = record.key.as_ref().map(|key| key.escape_ascii().to_string().into());
-            let mut trace = Trace::new(self.now(), key, record.partition.clone());
+            let partition = record.partition.clone();
+            self.history.observe(Observation::Input { at: self.now(), key, partition });
             if self.test.transport != Transport::Kafka {
-                trace.submission = Some(Submission::Pending);
+                self.history.observe(Observation::Submission {
+                    input: number,
+                    submission: Submission::Pending,
+                });
             }
-            self.history.inputs.push(trace);
             records.push(record);
         }
         Ok(records)
@@ -301,7 +307,7 @@ impl<'a> App<'a> {
         if self.has_sink() && self.check.is_none() && is_due {
             self.actions.push(Action::ReadSink(self.history.arrived_inputs()));
             let inputs = self.history.inputs.len();
-            self.check = Some(Check { started: now, ended: now, inputs, failure: None });
+            self.check = Some(Check { started: now, ended: now, inputs, ..Check::default() });
         }
     }
 
@@ -310,12 +316,19 @@ impl<'a> App<'a> {
         let Some(check) = self.check.take() else { return };
         let now = self.now();
         let history = &mut self.history;
-        let has_new_rows = history.set_rows(&Destination::Sink, snapshot.rows.into_iter(), now);
+        let has_new_rows =
+            history.observe(Observation::SinkRead { at: now, inputs: snapshot.rows });
         if has_new_rows || history.check_failure().is_some() != snapshot.failure.is_some() {
             // This check has already seen the change.
             history.active = history.active.max(check.started);
         }
-        history.checks.push(Check { ended: now, failure: snapshot.failure, ..check });
+        history.checks.push(Check {
+            ended: now,
+            failure: snapshot.failure,
+            exit_code: snapshot.exit_code,
+            errors: snapshot.errors,
+            ..check
+        });
     }
 
     /// Returns when the older of the last reads of the sink and the tables began.

@@ -10,8 +10,8 @@ use super::unfinished::Unfinished;
 use super::watchdog::Watchdog;
 use crate::baseline::Baseline;
 use crate::claim::Kind;
-use crate::event::Instance;
 use crate::history::{EventKind, History};
+use crate::instance::Instance;
 use crate::verdict::{Delivery, Judgment};
 
 pub const JUDGE_INTERVAL: Duration = Duration::from_millis(50);

@@ -1,4 +1,4 @@
-//! Finds a commit that has passed an input whose output is not written.
+//! Finds a commit that has passed an input of which any output is not written.
 
 use std::time::Duration;
 
@@ -8,8 +8,8 @@ use super::app::App;
 use super::injection::Injection;
 use crate::baseline::Baseline;
 use crate::call::Call;
-use crate::event::Instance;
 use crate::history::{Commit, Destination};
+use crate::instance::Instance;
 use crate::trial::record::Round;
 use crate::verdict::missing;
 
@@ -88,9 +88,9 @@ impl EarlyCommits<'_> {
     }
 
     fn lacks_call(&self, input: usize) -> bool {
-        let mut expected = self.baseline.history.calls_of(input % self.baseline.count());
-        expected.any(|call| self.is_delayed(call))
-            && !self.app.history.calls_of(input).any(|call| self.is_delayed(call))
+        let expected = self.baseline.history.calls_of(input % self.baseline.count());
+        let found = self.app.history.calls_of(input).filter(|call| self.is_delayed(call));
+        found.count() < expected.filter(|call| self.is_delayed(call)).count()
     }
 
     fn lacks_record(&self, input: usize) -> bool {
@@ -98,7 +98,6 @@ impl EarlyCommits<'_> {
         self.baseline.history.batches_of(input % self.baseline.count()).any(|expected| {
             let topic = &expected.to.topic;
             expected.by.process() == self.process
-                && history.inputs[input].outputs_in(topic).next().is_none()
                 && missing(self.baseline, history, input)
                     .contains(&Destination::Topic(topic.clone()))
         })

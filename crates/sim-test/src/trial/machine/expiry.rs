@@ -15,8 +15,8 @@ use super::app::App;
 use super::io::Action;
 use super::supervisor::{RunState, Supervised};
 use crate::cluster::{OpenTransaction, session_timeout};
-use crate::event::Instance;
 use crate::history::{Batch, EventKind};
+use crate::instance::Instance;
 use crate::trial::error::Stall;
 
 /// The time in which a coordinator removes a member after its timeout.

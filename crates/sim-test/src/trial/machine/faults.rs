@@ -16,8 +16,8 @@ use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::clock::Schedule;
 use crate::cluster::Firing;
-use crate::event::Instance;
 use crate::fault::{Action, Class, Effect, Fault, Trigger};
+use crate::instance::Instance;
 use crate::pace::{BacklogLimits, Pace, keeps_input_idle};
 use crate::plan::{lets_pass, lookup_timeout};
 use crate::trial::error::Fatal;
@@ -61,7 +61,10 @@ pub struct Faults<'a> {
 }
 
 impl<'a> Faults<'a> {
-    pub fn new(baseline: &'a Baseline, injections: Vec<Injection>, first_input: usize) -> Self {
+    pub fn new(baseline: &'a Baseline, mut injections: Vec<Injection>, first_input: usize) -> Self {
+        for index in 1..injections.len() {
+            injections[index - 1].precedes_kill = injections[index].is_optional();
+        }
         Faults {
             baseline,
             pace: Pace::of(baseline),

@@ -10,9 +10,9 @@ use seedlog::time::Instant;
 use seedlog_sim_live::Control;
 
 use crate::cluster::{ClusterStatus, Firing, OpenTransaction};
-use crate::event::Instance;
 use crate::fault::Fault;
 use crate::inputs::Input;
+use crate::instance::Instance;
 use crate::sink::Snapshot;
 use crate::trial::record::{Job, State};
 

@@ -269,6 +269,7 @@ impl<'a> Trial<'a> {
         observations.exits = app.supervisor.failures;
         observations.is_detached = app.supervisor.has_detached();
         Ok(Finished {
+            id: 0,
             rounds: match script {
                 Script::Discovery(_) | Script::Normal(_) => Vec::new(),
                 Script::Rounds(rounds) => rounds.finish(),

@@ -12,11 +12,11 @@ use super::io::{Action, Hint};
 use super::progress::{awaits_topics, has_output, silent_member};
 use crate::baseline::{Timing, longest_gap, second_pass};
 use crate::call::Call;
-use crate::history::{ConnectionAttempt, Destination, EventKind, Trace};
+use crate::history::{Destination, EventKind, Observation, Trace};
+use crate::model;
 use crate::pace::{Limits, Pace};
-use crate::roles;
+use crate::rules::Rule;
 use crate::trial::error::{Stall, Stop};
-use crate::verdict::is_dead_letter_name;
 
 /// How long an idle application may take to connect and to fetch.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -112,7 +112,7 @@ fn has_waited(app: &mut App<'_>, time: Duration) -> bool {
 pub fn is_blocked(app: &mut App<'_>) -> bool {
     let App { history, clock, supervisor, .. } = app;
     let errors = history.logged_errors;
-    if history.connections.iter().any(ConnectionAttempt::is_obstacle)
+    if history.has_refused_connection()
         && (supervisor.failures > 0 || clock.idle() >= ERROR_TIMEOUT)
     {
         return true;
@@ -143,7 +143,7 @@ fn has_failed_to_start(app: &App<'_>) -> bool {
 fn begin_pass(app: &mut App<'_>, pass: Pass) -> Normal {
     let count = app.inputs.count();
     if pass != Pass::First {
-        app.history.passes.push(app.history.inputs.len());
+        app.history.observed.passes.push(app.history.inputs.len());
     }
     let is_short = pass == Pass::Second && !app.history.is_fixed;
     let length = if is_short { second_pass(count) } else { count };
@@ -154,7 +154,7 @@ fn end_pass(app: &mut App<'_>, pass: Pass) -> Normal {
     match pass {
         Pass::First => {
             app.history.unskipped = app.clock.unskipped(app.inputs_allowed_at);
-            app.history.tables_after_first_pass = app.history.tables.clone();
+            app.history.observe(Observation::FirstPassEnded);
             begin_pass(app, Pass::Second)
         }
         Pass::Second if !app.history.is_fixed && !is_whole(app, pass) => {
@@ -173,7 +173,7 @@ fn is_whole(app: &App<'_>, pass: Pass) -> bool {
 fn incomplete_destinations(app: &App<'_>, pass: Pass) -> impl Iterator<Item = Destination> {
     let history = &app.history;
     let (first, later) = history.inputs.split_at(app.inputs.count());
-    app.test.destinations().into_iter().chain(roles::sinks(history)).filter(move |destination| {
+    app.test.destinations().into_iter().chain(model::sinks(history)).filter(move |destination| {
         let outputs = |trace: &Trace| trace.arrivals(destination).len();
         if history.is_fixed || pass == Pass::First {
             return history.inputs.iter().any(|trace| outputs(trace) == 0);
@@ -188,15 +188,16 @@ fn may_be_scheduled(app: &App<'_>, pass: Pass) -> bool {
     if history.is_fixed {
         return pass == Pass::Second && app.test.has_dependencies();
     }
-    let lacks_output = incomplete_destinations(app, pass)
-        .any(|destination| !destination.topic().is_some_and(|topic| is_dead_letter_name(topic)));
+    let lacks_output = incomplete_destinations(app, pass).any(|destination| {
+        !destination.topic().is_some_and(|topic| Rule::DeadLetterName.matches(topic))
+    });
     let mut tables = history.inputs.last().into_iter().flat_map(|last| &last.rows);
     let awaits_cleanup = tables
         .any(|(table, rows)| !rows.seen.is_empty() && history.inputs[0].has_deleted_row(table));
     match pass {
         Pass::First => lacks_output || app.test.has_dependencies(),
         Pass::Second => lacks_output || awaits_cleanup || !is_working(app),
-        Pass::Flush => false,
+        Pass::Flush => history.check_failure().is_some() || history.control.is_some(),
     }
 }
 

@@ -11,10 +11,10 @@ use super::app::App;
 use super::io::Action;
 use super::supervisor::Supervised;
 use crate::cluster::may_bring_work;
-use crate::event::Instance;
 use crate::history::{Client, History, Partition, Reader, RequestKind, Trace};
+use crate::instance::Instance;
+use crate::rules::Rule;
 use crate::spec::{Test, Transport};
-use crate::verdict::is_dead_letter_name;
 
 /// How long the inputs wait for instances that get no partition.
 const READY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -55,7 +55,7 @@ pub fn has_output(test: &Test, trace: &Trace) -> bool {
 /// Returns whether the application must write to a topic, and has not. Its rows may be an outbox.
 pub fn awaits_topics(test: &Test, history: &History) -> bool {
     let mut logs = history.logs.iter();
-    test.outputs.iter().any(|topic| !is_dead_letter_name(topic))
+    test.outputs.iter().any(|topic| !Rule::DeadLetterName.matches(topic))
         && !logs.any(|(partition, log)| log.end > 0 && test.outputs.contains(&partition.topic))
 }
 

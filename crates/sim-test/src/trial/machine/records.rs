@@ -9,10 +9,10 @@ use seedlog_sim_live::Control;
 
 use super::app::App;
 use crate::baseline::Baseline;
-use crate::event::Instance;
 use crate::fault::RecordFault;
 use crate::history::{ExtraKind, ExtraRecord, Name, Partition};
 use crate::inputs::{BatchFormat, Defect, Input, MAX_PADDED_BYTES, RecordKind};
+use crate::instance::Instance;
 use crate::plan::Obstacle;
 use crate::trial::error::Fatal;
 use crate::trial::record::Miss;
@@ -205,7 +205,7 @@ impl App<'_> {
             let added = self.inputs.next_partition();
             let count = added.index.cast_unsigned() + 1;
             self.control(Control::AddPartitions { topic: added.topic.to_string(), count });
-            self.history.added_partitions.insert(added.clone(), self.now());
+            self.history.observed.added_partitions.insert(added.clone(), self.now());
             self.records.added_partition = Some(added);
             self.records.affects_later_rounds = true;
             return false;

@@ -10,8 +10,8 @@ use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
 use crate::cluster::{ClusterStatus, LookupTimes};
-use crate::event::Instance;
 use crate::history::*;
+use crate::instance::Instance;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {

@@ -12,8 +12,9 @@ use seedlog_sim_live::{ClientEffect, ClientRule, Control};
 
 use super::application::{Broker, Model, Operation, Process};
 use crate::cluster::{ClusterStatus, Firing, OpenTransaction};
-use crate::event::{EventKind, Instance};
+use crate::event::EventKind;
 use crate::history::Submission;
+use crate::instance::Instance;
 use crate::sink::Snapshot;
 use crate::trial::error::Stop;
 use crate::trial::machine::{Action, Event, Evidence, Port, Status, Trial};
@@ -157,7 +158,7 @@ impl<'a> World<'a> {
         self.cost.reads += 1;
         let inputs = self.trial.history().inputs.iter().enumerate();
         let rows = inputs.flat_map(|(input, trace)| trace.outputs().map(move |_| input));
-        Snapshot { rows: rows.collect(), failure: None }
+        Snapshot { rows: rows.collect(), ..Snapshot::default() }
     }
 
     /// Lets each process do one operation, and returns the exits.

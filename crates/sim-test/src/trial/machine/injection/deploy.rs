@@ -6,10 +6,12 @@ use seedlog::message::Api;
 use seedlog::time::Instant;
 use seedlog_sim_live::{ClientEffect, ClientRule, Control};
 
+use super::deploy_steps::DeployStep;
 use super::{Injection, apply};
 use crate::cluster::session_timeout;
-use crate::event::{EventKind, Instance};
-use crate::fault::{Action, DEPLOY_GRACE, DeployStep, Fault};
+use crate::event::EventKind;
+use crate::fault::{Action, DEPLOY_GRACE, Fault};
+use crate::instance::Instance;
 use crate::trial::machine::app::App;
 use crate::trial::record::Miss;
 

@@ -2,6 +2,8 @@
 
 mod crash;
 mod deploy;
+mod deploy_steps;
+mod steps;
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,18 +15,22 @@ use seedlog_sim_live::{ClientEffect, Control};
 use tracing::debug;
 
 use self::deploy::Deployment;
+use self::deploy_steps::BrokerStep;
+use self::steps::{Context, Step};
 use super::app::App;
 use super::clock::WaitStart;
 use super::io::Action;
 use crate::clock::Schedule;
-use crate::event::Instance;
-use crate::fault::{
-    self, BrokerStep, Context, Effect, Fault, InvalidFault, ParsedFault, Step, Trigger,
-};
+use crate::fault::{Effect, Fault, InvalidFault, ParsedFault, Trigger};
 use crate::history::{EventKind, History};
+use crate::instance::Instance;
 use crate::pace::Limits;
 use crate::plan::has_state;
 use crate::trial::record::Miss;
+
+/// Clients commit automatically every 5 s by default.
+const AUTO_COMMIT_TIME: Duration = Duration::from_secs(6);
+const MAX_DELAYED_SENDS: usize = 5;
 
 /// The longest that a repeated error lasts.
 const MAX_REPETITION: Duration = Duration::from_secs(40);
@@ -47,6 +53,8 @@ pub struct Injection {
     pub fault: ParsedFault,
     pub rule: String,
     pub is_armed: bool,
+    /// Whether a kill at an early commit follows it.
+    pub precedes_kill: bool,
     /// The number of matching requests that it has let pass.
     pub passed: usize,
     pub victim: Option<Victim>,
@@ -74,6 +82,7 @@ impl Injection {
             fault: planned.parse()?,
             rule,
             is_armed: false,
+            precedes_kill: false,
             passed: 0,
             victim: None,
             event: 0,
@@ -144,7 +153,7 @@ impl Injection {
     fn trigger_action(&self, rule: &str) -> Option<Action> {
         match self.fault.trigger {
             Trigger::Request { .. } => {
-                self.fault.rule(rule).map(Control::AddRule).map(Action::Control)
+                steps::rule(&self.fault, rule).map(Control::AddRule).map(Action::Control)
             }
             Trigger::Call { .. } => {
                 let fault = Box::new(self.planned.clone());
@@ -204,10 +213,11 @@ impl Injection {
             instances: app.supervisor.running_of(instance.process()).count().max(1),
             is_during_outage: self.is_during_outage,
             is_ordered: app.history.schedule != Schedule::Overlapping,
+            sends_per_input: self.sends_per_input(app),
             reads_before_pause: app.is_simulated()
                 || (app.test.kafka.is_some() && app.trial_number.is_multiple_of(2)),
         };
-        self.steps = self.fault.steps(context).into();
+        self.steps = steps::steps(&self.fault, context).into();
         self.begin_step(app);
         self.event = app.history.events.len();
         app.history.add_event(at, &instance, EventKind::Fault(self.planned.clone()));
@@ -281,7 +291,7 @@ impl Injection {
                 return has_noticed || !is_alive || !is_member || waited >= limits.long;
             }
             Step::Join => return self.has_joined(app, instance.process(), waited),
-            Step::Hold if is_alive && waited < app.hold_time(instance.process()) => return false,
+            Step::Hold if is_alive && waited < self.hold_time(app) => return false,
             Step::Hold if is_alive => app.control(Control::Release(self.rule.clone())),
             Step::Hold => app.control(Control::Drop(self.rule.clone())),
             Step::Pipeline => {
@@ -290,6 +300,27 @@ impl Injection {
             Step::Attempts(count) => return !is_alive || self.has_given_up(app, victim, *count),
         }
         true
+    }
+
+    /// An application that commits after each record may have automatic commits too. The runs
+    /// without faults do not show those, because they never have anything new to commit.
+    fn hold_time(&self, app: &App<'_>) -> Duration {
+        let time = app.hold_time(&self.fault.process);
+        if self.precedes_kill { time.max(AUTO_COMMIT_TIME) } else { time }
+    }
+
+    /// Returns how many sends in a row it must delay, so that a kill can meet the last of an input.
+    fn sends_per_input(&self, app: &App<'_>) -> usize {
+        let Some(baseline) = app.baseline.filter(|_| self.precedes_kill) else { return 1 };
+        let topic = self.fault.trigger.topic();
+        let counts = (0..baseline.count()).map(|input| {
+            let batches = baseline
+                .history
+                .batches_of(input)
+                .filter(|batch| batch.by.process() == self.fault.process);
+            batches.filter(|batch| topic.is_none_or(|topic| *batch.to.topic == *topic)).count()
+        });
+        counts.max().unwrap_or(1).min(MAX_DELAYED_SENDS)
     }
 
     fn current_leaders(&self, app: &App<'_>) -> Vec<i32> {
@@ -392,7 +423,7 @@ impl Injection {
 
     /// Returns whether a repeated error is used up, or the instance has stopped trying.
     fn has_given_up(&self, app: &App<'_>, victim: &Victim, attempts: u64) -> bool {
-        let errors = self.fault.received_errors(&app.history, &victim.instance, victim.at);
+        let errors = steps::received_errors(&self.fault, &app.history, &victim.instance, victim.at);
         let received = u64::try_from(errors.len()).unwrap_or(u64::MAX);
         let last = errors.into_iter().max().unwrap_or(victim.at);
         // With work left, the application may be waiting for its next attempt.
@@ -455,7 +486,8 @@ impl Injection {
             Trigger::Request { api, .. }
                 if api != Api::OffsetForLeaderEpoch && self.fault.error().is_some() =>
             {
-                let errors = self.fault.received_errors(&app.history, &victim.instance, victim.at);
+                let errors =
+                    steps::received_errors(&self.fault, &app.history, &victim.instance, victim.at);
                 let Some(first) = errors.into_iter().min() else {
                     return Some(Miss::ErrorNotReceived);
                 };
@@ -505,11 +537,11 @@ fn is_hidden(history: &History, victim: &Victim, error: Instant) -> bool {
     })
 }
 
-const fn unix_signal(signal: fault::Signal) -> Signal {
+const fn unix_signal(signal: steps::Signal) -> Signal {
     match signal {
-        fault::Signal::Kill => Signal::SIGKILL,
-        fault::Signal::Terminate => Signal::SIGTERM,
-        fault::Signal::Stop => Signal::SIGSTOP,
-        fault::Signal::Continue => Signal::SIGCONT,
+        steps::Signal::Kill => Signal::SIGKILL,
+        steps::Signal::Terminate => Signal::SIGTERM,
+        steps::Signal::Stop => Signal::SIGSTOP,
+        steps::Signal::Continue => Signal::SIGCONT,
     }
 }

@@ -13,8 +13,9 @@ use tracing::debug;
 
 use super::{FaultStage, is_received};
 use crate::baseline::Baseline;
-use crate::event::{EventKind, Instance};
+use crate::event::EventKind;
 use crate::fault::Trigger;
+use crate::instance::Instance;
 use crate::pace::Pace;
 use crate::spec::Transport;
 use crate::trial::error::Fatal;

@@ -1,0 +1,209 @@
+//! The names, the idioms and the errors of each store.
+
+use super::{ErrorCode, ErrorKind, Idioms, Site, StoreKind, Words};
+
+pub const WRITE_CONFLICT: &str = "112";
+
+/// Stands for the code of an item that follows a failed one in an ordered write.
+pub const NOT_ATTEMPTED: &str = "not attempted";
+
+/// Stands for the null reply to EXEC, which has no error code.
+pub const WATCH_FAILED: &str = "WATCH";
+
+pub static POSTGRES: StoreKind = StoreKind {
+    name: "PostgreSQL",
+    option: "postgres",
+    usage: "--postgres FILE.sql",
+    default_port: 5432,
+    words: Words { table: "table", row: "row", transaction: "transaction", error_code: "SQLSTATE" },
+    idioms: Idioms {
+        insert_once: "a unique key and ON CONFLICT DO NOTHING",
+        atomic_update: "SET n = n + 1 or SELECT FOR UPDATE",
+        atomic_writes: "one transaction",
+        confirmed_writes: "synchronous_commit = on",
+    },
+    errors: &[
+        ErrorCode {
+            kind: ErrorKind::Conflict,
+            code: "40001",
+            description: "a serialization failure",
+            sites: &[
+                Site::Read,
+                Site::LockingRead,
+                Site::Write,
+                Site::TransactionWrite,
+                Site::Commit,
+            ],
+        },
+        ErrorCode {
+            kind: ErrorKind::Conflict,
+            code: "40P01",
+            description: "a deadlock",
+            sites: &[],
+        },
+        ErrorCode {
+            kind: ErrorKind::ReadOnly,
+            code: "25006",
+            description: "a read-only error",
+            sites: &[Site::LockingRead, Site::Write, Site::TransactionWrite],
+        },
+        ErrorCode {
+            kind: ErrorKind::DuplicateKey,
+            code: "23505",
+            description: "a unique violation",
+            sites: &[],
+        },
+    ],
+    not_tested: &[],
+};
+
+pub static MYSQL: StoreKind = StoreKind {
+    name: "MySQL",
+    option: "mysql",
+    usage: "--mysql FILE.sql",
+    default_port: 3306,
+    words: Words { table: "table", row: "row", transaction: "transaction", error_code: "error" },
+    idioms: Idioms {
+        insert_once: "a unique key and INSERT IGNORE or ON DUPLICATE KEY UPDATE",
+        atomic_update: "SET n = n + 1 or SELECT FOR UPDATE",
+        atomic_writes: "one transaction",
+        confirmed_writes: "innodb_flush_log_at_trx_commit = 1",
+    },
+    errors: &[
+        ErrorCode {
+            kind: ErrorKind::Conflict,
+            code: "1213",
+            description: "a deadlock",
+            // A Galera cluster reports a conflict at the commit with this error.
+            sites: &[Site::LockingRead, Site::Write, Site::TransactionWrite, Site::Commit],
+        },
+        ErrorCode {
+            kind: ErrorKind::LockTimeout,
+            code: "1205",
+            description: "a lock wait timeout",
+            sites: &[Site::LockingRead, Site::Write, Site::TransactionWrite],
+        },
+        ErrorCode {
+            kind: ErrorKind::ReadOnly,
+            code: "1290",
+            description: "a read-only error",
+            sites: &[Site::LockingRead, Site::Write, Site::TransactionWrite, Site::Commit],
+        },
+        ErrorCode {
+            kind: ErrorKind::DuplicateKey,
+            code: "1062",
+            description: "a duplicate key",
+            sites: &[],
+        },
+    ],
+    not_tested: &["a failover that loses commits", "stale reads from a replica"],
+};
+
+pub static MONGODB: StoreKind = StoreKind {
+    name: "MongoDB",
+    option: "mongodb",
+    usage: "--mongodb",
+    default_port: 27017,
+    words: Words {
+        table: "collection",
+        row: "document",
+        transaction: "transaction",
+        error_code: "error",
+    },
+    idioms: Idioms {
+        insert_once: "an upsert whose _id or unique key comes from the input",
+        atomic_update: "$inc, or a version in the filter of the update",
+        atomic_writes: "one transaction or one document",
+        confirmed_writes: "the write concern w=majority",
+    },
+    errors: &[
+        // Outside a transaction, the server itself retries after a conflict.
+        ErrorCode {
+            kind: ErrorKind::Conflict,
+            code: WRITE_CONFLICT,
+            description: "a write conflict",
+            sites: &[Site::TransactionWrite],
+        },
+        ErrorCode {
+            kind: ErrorKind::ReadOnly,
+            code: "10107",
+            description: "a NotWritablePrimary error",
+            sites: &[Site::Write, Site::TransactionWrite, Site::Commit],
+        },
+        ErrorCode {
+            kind: ErrorKind::PrimaryReplaced,
+            code: "11602",
+            description: "an interruption by a change of the primary",
+            sites: &[Site::Read, Site::Write, Site::TransactionWrite, Site::Commit],
+        },
+        ErrorCode {
+            kind: ErrorKind::UnknownCommit,
+            code: "64",
+            description: "a write concern error",
+            sites: &[Site::Write, Site::Commit],
+        },
+        ErrorCode {
+            kind: ErrorKind::PartialBulk,
+            code: "6",
+            description: "a write error",
+            sites: &[Site::BulkItem],
+        },
+        ErrorCode {
+            kind: ErrorKind::PartialBulk,
+            code: NOT_ATTEMPTED,
+            description: "the error of an earlier item of its ordered write",
+            sites: &[],
+        },
+        ErrorCode {
+            kind: ErrorKind::DuplicateKey,
+            code: "11000",
+            description: "a duplicate key error",
+            sites: &[],
+        },
+    ],
+    not_tested: &[
+        "the rollback of writes with w=1 after a failover",
+        "stale reads from a secondary",
+    ],
+};
+
+pub static REDIS: StoreKind = StoreKind {
+    name: "Redis",
+    option: "redis",
+    usage: "--redis",
+    default_port: 6379,
+    words: Words { table: "key", row: "item", transaction: "transaction", error_code: "error" },
+    idioms: Idioms {
+        insert_once: "a script that writes only if SET NX of a marker succeeds",
+        atomic_update: "INCRBY, a script, or WATCH",
+        atomic_writes: "one script or one MULTI with WATCH",
+        confirmed_writes: "CLIENT REPLY ON",
+    },
+    errors: &[
+        ErrorCode {
+            kind: ErrorKind::Conflict,
+            code: WATCH_FAILED,
+            description: "a conflict on a watched key",
+            sites: &[Site::GuardedCommit],
+        },
+        ErrorCode {
+            kind: ErrorKind::ReadOnly,
+            code: "READONLY",
+            description: "a read-only error",
+            sites: &[Site::Write],
+        },
+        ErrorCode {
+            kind: ErrorKind::PrimaryReplaced,
+            code: "LOADING",
+            description: "the error of a server that is still loading",
+            sites: &[Site::Read, Site::Write],
+        },
+        ErrorCode {
+            kind: ErrorKind::PartialBulk,
+            code: "OOM",
+            description: "an out-of-memory error",
+            sites: &[Site::BulkItem],
+        },
+    ],
+    not_tested: &["a failover that loses writes", "the eviction of keys"],
+};

@@ -1,0 +1,75 @@
+//! Finds the violations in runs without faults, which must not become what counts as normal.
+//!
+//! These functions get every run of one form of the inputs, also those that were repeated.
+
+mod check;
+mod unprocessed;
+
+pub use self::check::{expects_fixed_inputs, unexplained_check};
+pub use self::unprocessed::random_loss;
+use crate::baseline::Baseline;
+use crate::diagnosis::Diagnosis;
+use crate::history::Control;
+use crate::rules::Rule;
+use crate::scope::Scope;
+use crate::trial::{End, Finished};
+use crate::verdict::{Violation, judge};
+
+pub struct Failure<'a> {
+    pub diagnosis: Diagnosis,
+    /// The runs that have it. The diagnosis is about the first.
+    pub runs: Vec<&'a Finished>,
+}
+
+/// Returns a further run that is needed to tell whether these have a failure.
+pub fn needed_control(runs: &[Finished]) -> Option<Control> {
+    let needed = if check::fails_only_after_repetition(runs) {
+        Control::FewerInputs
+    } else if runs.iter().any(unprocessed::is_suspicious) {
+        Control::OtherPartitions
+    } else {
+        return None;
+    };
+    runs.iter().all(|run| run.history.control != Some(needed)).then_some(needed)
+}
+
+/// Returns a failure that no other form of the inputs could explain.
+pub fn find<'a>(runs: &'a [Finished], scope: &Scope) -> Option<Failure<'a>> {
+    unprocessed::find(runs, scope)
+        .or_else(|| check::find(runs))
+        .filter(|_| !share_files(runs, scope))
+}
+
+/// Returns whether a run may have read what another wrote, so that the test has caused its failure.
+fn share_files(runs: &[Finished], scope: &Scope) -> bool {
+    let mut files = runs.iter().flat_map(|run| &run.observations.files);
+    !scope.has_reset && files.any(|file| !Rule::LogFile.matches(&file.to_string_lossy()))
+}
+
+/// Describes a violation in a run that was repeated, and so is not a part of the baseline.
+pub fn in_replaced_run(baseline: &Baseline, run: &Finished) -> Option<String> {
+    let history = &run.history;
+    // Such runs disturb each other if they run at the same time.
+    let may_conflict = run.observations.exits > 0
+        || history.has_outside_server
+        || !history.direct_servers.is_empty();
+    if may_conflict || run.end != End::Settled || history.control.is_some() {
+        return None;
+    }
+    let mut judgment = judge(baseline, history, 0, history.inputs.len());
+    // Its generated IDs were not followed, and its later passes may differ as in any run.
+    judgment.problems.retain(|problem| {
+        problem.input < baseline.count() && !baseline.history.lineage.follows(&problem.destination)
+    });
+    judgment.changes.clear();
+    let Violation::Claim(kind) = *judgment.violations(&baseline.scope.claims).first()? else {
+        return None;
+    };
+    Some(format!(
+        "in one run without faults, {} of {} inputs were {}, and later runs did not repeat that; \
+         look for a race, or pass --jobs 1 if two copies of the application share data",
+        judgment.count(kind),
+        baseline.count(),
+        kind.key()
+    ))
+}

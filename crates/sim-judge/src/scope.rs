@@ -1,0 +1,138 @@
+//! The options that decide which writes are judged.
+
+use std::collections::BTreeSet;
+use std::fmt::{self, Display, Formatter};
+
+use seedlog_catalog::text::shell_word;
+use serde::{Deserialize, Serialize};
+
+use crate::call::TableName;
+use crate::claim::{Claim, Kind};
+use crate::history::{Destination, Name};
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Scope {
+    /// The destinations of `--output` and `--check`.
+    pub named: BTreeSet<Destination>,
+    pub claims: Vec<Claim>,
+    pub processes: Vec<String>,
+    /// The HTTP services with a server of the user, which `--check` can query.
+    pub mocks: Vec<String>,
+    pub ignored: Ignored,
+    pub has_reset: bool,
+    /// A command of the application that starts a container, such as `docker run`.
+    pub container_command: Option<String>,
+}
+
+/// The values of the `--ignore-*` options.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Ignored {
+    pub topics: Vec<String>,
+    pub tables: Vec<String>,
+    pub calls: Vec<String>,
+    pub processes: Vec<String>,
+    pub fields: Vec<String>,
+    pub files: Vec<String>,
+    pub errors: Vec<String>,
+}
+
+impl Ignored {
+    pub fn has_table(&self, qualified_name: &str) -> bool {
+        TableName::parse(qualified_name).is_among(&self.tables)
+    }
+}
+
+impl Scope {
+    pub fn claims(&self, kind: Kind) -> bool {
+        kind.bound(&self.claims).is_some()
+    }
+
+    pub fn has_check(&self) -> bool {
+        self.named.contains(&Destination::Sink)
+    }
+
+    pub fn waives_output(&self, destination: &Destination) -> bool {
+        self.waives(&Subject::Output(destination.clone()))
+    }
+
+    pub fn waives(&self, subject: &Subject) -> bool {
+        let has_call = |call: &str| {
+            self.ignored.calls.iter().any(|given| {
+                Vec::from_iter(given.split_whitespace()).join(" ").eq_ignore_ascii_case(call)
+            })
+        };
+        match subject {
+            Subject::Output(Destination::Topic(topic)) => {
+                self.ignored.topics.iter().any(|name| **name == **topic)
+            }
+            Subject::Output(Destination::Table(table)) => self.ignored.has_table(table),
+            Subject::Output(Destination::Route(route)) => {
+                has_call(&route.dependency) || has_call(&format!("{} {route}", route.dependency))
+            }
+            Subject::Output(Destination::Sink) => false,
+            Subject::Store(name) => has_call(name),
+            Subject::File(path) => self.ignored.files.iter().any(|given| names_file(given, path)),
+            Subject::Process(name) => self.ignored.processes.contains(name),
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Subject {
+    Output(Destination),
+    /// A server of `--tcp`, or the address of one without a proxy.
+    Store(Name),
+    Process(String),
+    File(String),
+}
+
+impl Display for Subject {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Subject::Output(Destination::Topic(topic)) => write!(f, "topic {topic}"),
+            Subject::Output(destination) => destination.fmt(f),
+            Subject::Store(name) => write!(f, "server {name}"),
+            Subject::File(path) => write!(f, "file {path}"),
+            Subject::Process(name) => write!(f, "process {name}"),
+        }
+    }
+}
+
+impl Subject {
+    /// Returns the option that waives it, as it is written in a shell.
+    pub fn waiver(&self) -> String {
+        let option = |name: &str, value: &str| format!("--ignore-{name} {}", shell_word(value));
+        match self {
+            Subject::Output(Destination::Topic(topic)) => option("topic", topic),
+            Subject::Output(Destination::Table(table)) => option("table", table),
+            Subject::Output(Destination::Route(route)) => {
+                option("call", &format!("{} {route}", route.dependency))
+            }
+            Subject::Output(Destination::Sink) => String::new(),
+            Subject::Store(name) => option("call", name),
+            Subject::File(path) => option("file", path),
+            Subject::Process(name) => option("process", name),
+        }
+    }
+}
+
+/// Returns whether the user has named a file by its path, its name, or a directory that has it.
+fn names_file(given: &str, path: &str) -> bool {
+    let given = given.trim_start_matches("./").trim_end_matches('/');
+    let mut directories = path.match_indices('/').map(|(end, _)| &path[..end]);
+    matches_pattern(given, path)
+        || path.rsplit('/').next().is_some_and(|name| matches_pattern(given, name))
+        || directories.any(|directory| matches_pattern(given, directory))
+}
+
+/// `*` stands for any text.
+pub(crate) fn matches_pattern(pattern: &str, text: &str) -> bool {
+    let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };
+    let (middle, end) = rest.rsplit_once('*').unwrap_or(("", rest));
+    let inner = text.strip_prefix(start).and_then(|text| text.strip_suffix(end));
+    inner
+        .and_then(|inner| {
+            middle.split('*').try_fold(inner, |text, part| Some(text.split_once(part)?.1))
+        })
+        .is_some()
+}

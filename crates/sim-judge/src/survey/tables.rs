@@ -1,0 +1,204 @@
+//! Accounts for the tables and the statements of a history.
+
+use std::collections::BTreeSet;
+
+use super::{Survey, Write};
+use crate::call::{Access, Call, Operation, TableName};
+use crate::claim::Kind;
+use crate::content::Change;
+use crate::fields::field_name;
+use crate::history::{Destination, Name, Row, Table};
+use crate::inventory::{Exemption, Gap, Method, Status};
+use crate::model::{Role, has_only_expiring_flags, is_for_dead_letters};
+use crate::rules::Rule;
+use crate::rules::fields::{is_offset, is_offset_table, is_partition, may_be_in_offset_table};
+use crate::scope::Subject;
+use crate::verdict::deviations;
+
+/// Returns whether a table has the offsets of a consumer, and nothing else.
+fn has_only_offsets(name: &str, table: &Table) -> bool {
+    let Some(row) = table.rows.first() else { return false };
+    let others = row.fields.keys().filter(|path| !may_be_in_offset_table(path)).count();
+    let has_offset = row.fields.keys().any(|path| is_offset(path));
+    let has_partition = row.fields.keys().any(|path| is_partition(path));
+    let values =
+        row.fields.keys().filter(|path| !table.key.contains(*path)).map(|path| field_name(path));
+    let is_named = is_offset_table(name);
+    (has_offset && has_partition && others == 0)
+        || (is_named && (has_offset || has_partition) && others <= 1)
+        || (is_named && row.inputs.is_empty() && values.eq(["value"]))
+}
+
+fn rows_without_input(table: Option<&Table>) -> Vec<&Row> {
+    table.iter().flat_map(|table| &table.rows).filter(|row| row.inputs.is_empty()).collect()
+}
+
+impl Survey<'_> {
+    pub(super) fn add_tables(&mut self) {
+        let Survey { baseline, history, scope, .. } = *self;
+        let names: BTreeSet<&Name> =
+            history.tables.keys().chain(baseline.model.tables.keys()).collect();
+        for name in names {
+            if let Some(status) = self.table(name) {
+                self.add(Subject::Output(Destination::Table(name.clone())), status);
+            }
+        }
+        for name in &scope.ignored.tables {
+            self.add(Subject::Output(Destination::Table(name.as_str().into())), Status::Waived);
+        }
+    }
+
+    /// Returns a status for a statement that writes, unless it names a table of the inventory.
+    pub(super) fn statement(&self, operation: &Operation, calls: &[&Call]) -> Option<Status> {
+        let Survey { baseline, history, scope, .. } = *self;
+        if calls.iter().any(|call| call.is_foreign && call.has_effect()) {
+            let is_waived = scope.ignored.has_table(&operation.object);
+            return (!is_waived).then_some(Status::Unknown(Gap::Foreign));
+        }
+        let mut tables = history.tables.keys().chain(baseline.model.tables.keys());
+        let is_listed = tables.any(|table| operation.is_on_table(table))
+            || scope.ignored.has_table(&operation.object);
+        let has_effect =
+            calls.iter().any(|call| call.has_effect() && !self.is_at_start(Write::of(call)));
+        (has_effect && !is_listed && !self.is_trial).then_some(Status::Judged(Method::Tables))
+    }
+
+    /// Returns the statements that changed a table after their instance had started.
+    pub(super) fn changes<'b>(&'b self, table: &'b str) -> impl Iterator<Item = &'b Call> {
+        self.history.calls.iter().filter(move |call| {
+            call.has_effect()
+                && call.may_change_values()
+                && call.operation.is_on_table(table)
+                && !self.is_at_start(Write::of(call))
+        })
+    }
+
+    fn table(&self, name: &Name) -> Option<Status> {
+        let role = self.baseline.role(name);
+        let destination = Destination::Table(name.clone());
+        let table = self.history.table(name);
+        if self.baseline.judged.contains(&destination) {
+            return Some(self.sink(name));
+        } else if Rule::FrameworkTable.matches(name)
+            || table.is_some_and(|table| has_only_offsets(name, table))
+        {
+            return Some(Status::Exempt(Exemption::Bookkeeping));
+        }
+        let has_inputs =
+            table.iter().flat_map(|table| &table.rows).any(|row| !row.inputs.is_empty());
+        let is_new = self.is_trial && self.normal_status(&destination).is_none();
+        Some(match role {
+            Some(Role::Transient) => Status::Exempt(Exemption::Transient),
+            Some(Role::Emptied | Role::Lock) => self.emptied(name),
+            Some(Role::State | Role::Sink) => self.totals(name),
+            None if is_new
+                && !is_for_dead_letters(name)
+                && table.is_some_and(has_only_expiring_flags) =>
+            {
+                Status::Exempt(Exemption::Transient)
+            }
+            None if has_inputs => self.diversion(&destination),
+            None if self.changes(name).next().is_some()
+                && !self.changes(name).any(|call| self.needs_input(Write::of(call))) =>
+            {
+                return None;
+            }
+            None if is_new => Status::Unknown(Gap::OnlyAfterFault),
+            None if self.changes(name).next().is_some() => Status::Unknown(Gap::Late),
+            None => Status::Exempt(Exemption::AtStart),
+        })
+    }
+
+    /// Returns the method for rows that belong to no input, if an option provides one.
+    pub(super) fn method_for_totals(&self, table: &str) -> Option<Method> {
+        if self.scope.claims(Kind::Changed) {
+            Some(Method::LastValues)
+        } else {
+            let store = TableName::parse(table).product.name;
+            let is_read = self.baseline.history.database.read_by_command.contains(store);
+            (is_read && self.scope.has_check()).then_some(Method::Check)
+        }
+    }
+
+    /// Returns whether bad records can account for the rows of a table that have no input.
+    fn has_rows_of_bad_records(&self, table: &str) -> bool {
+        let mut others = self.changes(table).filter(|call| !call.has_tokens());
+        !self.bad_record_periods.is_empty()
+            && others.all(|call| {
+                call.operation.access != Access::Insert
+                    || self.may_be_for_bad_record(Write::of(call))
+            })
+    }
+
+    fn sink(&self, name: &Name) -> Status {
+        let destination = Destination::Table(name.clone());
+        if self.method_for_totals(name).is_some() {
+            return self.counted(&destination);
+        }
+        let normal = &self.baseline.history;
+        let others = rows_without_input(self.history.table(name));
+        let has_others = if self.is_trial {
+            self.settled == self.history.inputs.len()
+                && others.len() > rows_without_input(normal.table(name)).len()
+                && !self.has_rows_of_bad_records(name)
+        } else {
+            let halfway = normal.tables_after_first_pass.get(name);
+            halfway.is_some_and(|table| rows_without_input(Some(table)) != others)
+        };
+        if let Some(change) = self.changed_column(&destination) {
+            Status::Unknown(Gap::Column {
+                name: field_name(&change.path).into(),
+                found: change.found.unwrap_or_default(),
+                expected: change.expected.unwrap_or_default(),
+            })
+        } else if let Some(gap) = self.gap_in_shared_totals(name) {
+            Status::Unknown(gap)
+        } else if has_others {
+            let calls = self.changes(name).filter(|call| call.inputs.is_empty());
+            self.with_extra_writes(&destination, &Vec::from_iter(calls.map(Write::of)))
+        } else {
+            self.counted(&destination)
+        }
+    }
+
+    /// Returns a column whose value may show a loss or a duplicate, but does not prove one.
+    fn changed_column(&self, table: &Destination) -> Option<Change> {
+        let mut after_faults = Vec::new();
+        // These depend on earlier inputs, as when the stock runs out.
+        let mut without_faults = BTreeSet::new();
+        for input in 0..self.settled {
+            if self.history.inputs[input].failure().is_some() {
+                continue;
+            }
+            let found = deviations(self.baseline, self.history, input, table);
+            if found.iter().any(|deviation| deviation.is_loss) {
+                continue;
+            }
+            for deviation in found {
+                if !self.history.is_disturbed(input) {
+                    without_faults.insert(deviation.change.path);
+                } else if !deviation.has_grown || self.scope.claims(Kind::Duplicated) {
+                    after_faults.push(deviation.change);
+                }
+            }
+        }
+        after_faults.into_iter().find(|change| !without_faults.contains(&change.path))
+    }
+
+    /// Returns the status of a table whose rows are deleted again. If no relay polls it, the
+    /// deletion may be the last step of an input.
+    fn emptied(&self, name: &Name) -> Status {
+        let history = self.history;
+        let table = Destination::Table(name.clone());
+        let has_row = |input: usize| !history.inputs[input].arrivals(&table).is_empty();
+        // A timer may delete the rows of the latest inputs later.
+        let last_deleted = (0..self.settled).rfind(|input| !has_row(*input)).unwrap_or(0);
+        let has_leftover =
+            (0..last_deleted).any(|input| has_row(input) && history.is_disturbed(input));
+        if has_leftover && !history.is_polled(name) {
+            Status::Unknown(Gap::Leftover)
+        } else {
+            Status::Judged(Method::LaterOutputs)
+        }
+    }
+}

@@ -1,0 +1,221 @@
+//! Derives the results of a test from its recorded trials.
+
+use super::search::{Confirmation, RoundId};
+use super::{Problem, Recording};
+use crate::baseline::Baseline;
+use crate::coverage::{Example, Status};
+use crate::diagnosis::Cause;
+use crate::fault_free;
+use crate::report::Outcome;
+use crate::search::{Finding, Reruns, Results, Skipped, Suspect, Undecided, measure, suspects};
+use crate::trial::{Finished, Miss};
+use crate::verdict::judge;
+
+/// Changes a trial before it is judged, as the property tests do.
+pub type Edit<'a> = &'a dyn Fn(Option<&Baseline>, &mut Finished);
+
+struct Judge<'a> {
+    recording: &'a Recording,
+    edit: Edit<'a>,
+    skipped: Vec<Cause>,
+    baseline: Option<Baseline>,
+}
+
+impl Judge<'_> {
+    fn trial(&self, id: usize) -> Result<Finished, Problem> {
+        let recorded = self.recording.trials.get(&id).ok_or(Problem::Incomplete)?;
+        let source = self.recording.search.source.as_ref();
+        if let Some(baseline) =
+            self.baseline.as_ref().filter(|_| source.is_some_and(|source| source.runs[1] == id))
+        {
+            return Ok(recorded.with_history(baseline.history.clone()));
+        }
+        let baseline = self.baseline.as_ref().filter(|_| !recorded.rounds.is_empty());
+        let lineage = baseline.map(|baseline| baseline.history.lineage.for_trial());
+        let mut trial =
+            recorded.with_history(recorded.history.history(lineage.unwrap_or_default())?);
+        let inputs = trial.history.inputs.len();
+        if trial.settled > inputs || trial.rounds.iter().any(|round| round.inputs.end > inputs) {
+            return Err(Problem::Incomplete);
+        }
+        (self.edit)(baseline, &mut trial);
+        Ok(trial)
+    }
+
+    fn example(&self, id: Option<RoundId>) -> Result<Option<Example>, Problem> {
+        let Some(RoundId { trial, round }) = id else { return Ok(None) };
+        Ok(Some(Example { trial: self.trial(trial)?, round }))
+    }
+
+    /// Finds a violation in the runs without faults, or else derives the baseline.
+    fn judge_normal_runs(&mut self, results: &mut Results) -> Result<(), Problem> {
+        let search = &self.recording.search;
+        let runs: Vec<Finished> =
+            search.normal_runs.iter().map(|id| self.trial(*id)).collect::<Result<_, _>>()?;
+        let mut failure = fault_free::find(&runs, &search.scope);
+        if search.source.is_none() {
+            failure = failure.or_else(|| fault_free::random_loss(&runs, &search.scope));
+        }
+        if let Some(failure) =
+            failure.filter(|failure| !failure.diagnosis.is_skipped_by(&self.skipped))
+        {
+            let found_after =
+                search.confirmations.first().map_or(search.time, |first| first.found_after);
+            results.findings.push(Finding::without_faults(failure, &runs, found_after));
+        } else if let Some(source) = &search.source {
+            let [one, other] = source.runs.map(|id| {
+                runs.iter().find(|run| {
+                    run.id == id && (1..=run.history.inputs.len()).contains(&source.count)
+                })
+            });
+            let histories = [
+                &one.ok_or(Problem::Incomplete)?.history,
+                &other.ok_or(Problem::Incomplete)?.history,
+            ];
+            self.baseline =
+                Baseline::with_scope(histories, source.count, source.scope.clone()).ok();
+            self.baseline.iter_mut().for_each(|baseline| source.add_servers_to(baseline));
+            results.has_fixed_check = fault_free::expects_fixed_inputs(&runs);
+            results.first_failure =
+                results.first_failure.take().or_else(|| fault_free::unexplained_check(&runs));
+        }
+        Ok(())
+    }
+
+    fn is_skipped(&self, suspect: &Suspect) -> bool {
+        suspect.diagnosis.is_skipped_by(&self.skipped)
+    }
+
+    fn count_trials(&self, baseline: &Baseline, results: &mut Results) -> Result<(), Problem> {
+        let search = &self.recording.search;
+        let claims = &baseline.scope.claims;
+        let plan = search.plan.as_deref().unwrap_or_default();
+        results.coverage.entries = plan.to_vec();
+        for id in &search.counted {
+            let trial = self.trial(*id)?;
+            let judgment = judge(baseline, &trial.history, 0, trial.settled);
+            let measurements = measure(baseline, claims, &trial, &judgment);
+            let found = suspects(baseline, &trial, &judgment, &measurements, search.time);
+            results
+                .measurements
+                .extend(trial.rounds.iter().map(|round| round.job.id).zip(measurements));
+            results.coverage.add(baseline, claims, &trial, &judgment);
+            if let Some(suspect) = found.iter().find(|suspect| !self.is_skipped(suspect)) {
+                results.first_failure.get_or_insert_with(|| suspect.describe_unconfirmed());
+            } else if let Some(suspect) = found.first()
+                && let Some(entry) = results.coverage.entries.get_mut(suspect.id())
+            {
+                entry.status = Status::Skipped(suspect.diagnosis.cause);
+            }
+        }
+        // Only the search knows why it did not try a case again, or dismissed its failure.
+        for (entry, recorded) in results.coverage.entries.iter_mut().zip(plan) {
+            let is_dismissed = entry.status == Status::Violated
+                && recorded.status == Status::Missed(Miss::Unjudged);
+            if is_dismissed || !(entry.status.is_covered() || recorded.status.is_covered()) {
+                entry.clone_from(recorded);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the finding, unless none of its trials has the violation any more.
+    fn confirm(
+        &self,
+        baseline: &Baseline,
+        confirmation: &Confirmation,
+    ) -> Result<Option<Finding>, Problem> {
+        let Confirmation { violation, shown, evidence, faults, reruns, found_after, waited } =
+            confirmation.clone();
+        let mut failures = Vec::new();
+        for id in &evidence {
+            let trial = self.trial(*id)?;
+            let judgment = judge(baseline, &trial.history, 0, trial.settled);
+            let measurements = measure(baseline, &baseline.scope.claims, &trial, &judgment);
+            let mut found =
+                suspects(baseline, &trial, &judgment, &measurements, found_after).into_iter();
+            failures.extend(found.find(|suspect| suspect.diagnosis.violation == violation));
+        }
+        let reruns = Reruns { reproduced: reruns.reproduced.min(failures.len()), ..reruns };
+        let failure = failures.into_iter().min_by_key(|failure| failure.example.trial.id != shown);
+        Ok(failure.map(|Suspect { diagnosis, example, measurement, .. }| Finding {
+            diagnosis,
+            trial: example.trial,
+            faults,
+            reruns,
+            evidence,
+            found_after,
+            waited,
+            measurement,
+        }))
+    }
+
+    fn results(mut self) -> Result<Results, Problem> {
+        let search = self.recording.search.clone();
+        let mut results = Results {
+            has_plan: search.plan.is_some(),
+            doubts: search.doubts,
+            first_failure: search.first_failure,
+            shared_files: search.shared_files,
+            is_interrupted: search.is_interrupted,
+            clock: search.clock,
+            fallback: search.fallback,
+            times: search.times,
+            topics: search.topics,
+            ..Results::default()
+        };
+        results.coverage.omitted = search.omitted;
+        self.judge_normal_runs(&mut results)?;
+        results.sample = self.example(search.sample)?;
+        for obstacle in search.obstacles {
+            let example = self.example(obstacle.example)?;
+            results.undecided.push(Undecided {
+                reason: obstacle.reason,
+                example,
+                faults: obstacle.faults,
+                hints: obstacle.hints,
+            });
+        }
+        if let Some(baseline) = &self.baseline {
+            self.count_trials(baseline, &mut results)?;
+            for confirmation in &search.confirmations {
+                results.findings.extend(self.confirm(baseline, confirmation)?);
+            }
+        }
+        let has_ended_early = self.baseline.is_none() || !search.confirmations.is_empty();
+        if has_ended_early && results.findings.is_empty() && results.undecided.is_empty() {
+            let reason = "this version judges the recorded trials differently; run the test again";
+            results.undecided.push(Undecided::new(reason.into()));
+        }
+        Ok(Results { baseline: self.baseline, ..results })
+    }
+}
+
+impl Recording {
+    pub(super) fn results(&self, edit: Edit<'_>) -> Result<Results, Problem> {
+        let skipped = Skipped::parse(&self.search.settings.skip).unwrap_or_default().causes;
+        Judge { recording: self, edit, skipped, baseline: None }.results()
+    }
+
+    pub(super) fn judge(&self, edit: Edit<'_>) -> Result<Outcome, Problem> {
+        let search = &self.search;
+        let outcome = Outcome::of_results(
+            &search.settings,
+            self.results(edit)?,
+            search.is_replay,
+            search.time,
+        );
+        let mut outcome = outcome.expect("only the recording of a cluster can fail to load");
+        outcome.rows.extend(self.ending.kafka.clone().map(|cluster| ("kafka", cluster)));
+        let mut further = std::mem::take(&mut outcome.further);
+        for (result, files) in
+            [&mut outcome].into_iter().chain(&mut further).zip(&self.ending.files)
+        {
+            if let Some(files) = files {
+                result.set_files(&files.replay, files.log.as_deref());
+            }
+        }
+        outcome.further = further;
+        Ok(outcome)
+    }
+}

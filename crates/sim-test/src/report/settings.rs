@@ -1,0 +1,67 @@
+//! The options on which a report depends. They have no command and no secret.
+
+use seedlog_catalog::stores::{StoreKind, store_named};
+use serde::{Deserialize, Serialize};
+
+use crate::claim::{Claim, Kind};
+use crate::clock::Schedule;
+use crate::fault::{Class, Fault};
+use crate::plan::Shard;
+use crate::spec::Test;
+
+#[derive(Clone, Deserialize, Serialize)]
+pub struct Settings {
+    pub name: String,
+    pub claims: Vec<Claim>,
+    pub classes: Vec<Class>,
+    pub names_classes: bool,
+    pub skip: Vec<String>,
+    pub shard: Shard,
+    pub keep_going: bool,
+    pub isolate: bool,
+    pub has_check: bool,
+    pub origins: Vec<String>,
+    pub stores: Vec<String>,
+    pub services: Vec<String>,
+    pub outside_servers: Vec<String>,
+    pub kafka: Option<String>,
+    pub rerun_options: String,
+    /// Only a test that has just run can write replay files.
+    #[serde(skip)]
+    test: Option<Box<Test>>,
+}
+
+impl Settings {
+    pub fn of(test: &Test) -> Settings {
+        Settings {
+            name: test.name().into(),
+            claims: test.claims.clone(),
+            classes: test.classes.clone(),
+            names_classes: test.names_classes(),
+            skip: test.options.skip.clone(),
+            shard: test.shard,
+            keep_going: test.options.keep_going,
+            isolate: test.options.isolate,
+            has_check: test.spec.check.is_some(),
+            origins: test.origins().iter().map(ToString::to_string).collect(),
+            stores: test.products().map(|product| product.name.into()).collect(),
+            services: test.services.iter().map(|service| service.name.to_string()).collect(),
+            outside_servers: test.outside_servers(),
+            kafka: test.kafka.as_ref().map(|kafka| kafka.bootstrap.clone()),
+            rerun_options: test.rerun_options(),
+            test: Some(Box::new(test.clone())),
+        }
+    }
+
+    pub fn products(&self) -> impl Iterator<Item = &'static StoreKind> {
+        self.stores.iter().filter_map(|name| store_named(name))
+    }
+
+    pub fn compares_content(&self) -> bool {
+        Kind::Changed.bound(&self.claims).is_some()
+    }
+
+    pub fn replay_file(&self, faults: &[Fault], schedule: Schedule) -> Option<String> {
+        Some(self.test.as_ref()?.replay_file(faults, schedule))
+    }
+}

@@ -1,0 +1,134 @@
+//! Looks for tokens in the files that an application has written.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{Read, Seek, SeekFrom};
+use std::path::{Path, PathBuf};
+
+use seedlog_sim_judge::tokens::{Finder, token_number};
+
+use crate::history::WrittenFile;
+use crate::obstacle::has_log_level;
+
+/// So much is read at the start of a file, and at its end.
+const PART_BYTES: u32 = 512 << 10;
+const MAX_LINES: usize = 200;
+/// Runtimes unpack their native libraries.
+const PROGRAM_MAGIC: &[u8] = b"\x7fELF";
+const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
+const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
+/// Four bytes can equal a token by chance, but not this many of the first tokens.
+const MIN_INTEGERS: usize = 5;
+const FIRST_TOKENS: usize = 200;
+/// SQLite keeps these next to a database.
+const JOURNAL_SUFFIXES: [&str; 3] = ["-wal", "-journal", "-shm"];
+
+fn read_parts(path: &Path) -> Option<Vec<u8>> {
+    let size = path.metadata().ok().filter(std::fs::Metadata::is_file)?.len();
+    let mut file = File::open(path).ok()?;
+    let limit = u64::from(PART_BYTES);
+    let mut bytes = Vec::new();
+    (&file).take(limit).read_to_end(&mut bytes).ok()?;
+    let mut plain = Vec::new();
+    // A compressed file that is still being written ends with an error.
+    if bytes.starts_with(GZIP_MAGIC) {
+        let _ = flate2::read::MultiGzDecoder::new(&bytes[..]).take(limit).read_to_end(&mut plain);
+        return Some(plain);
+    } else if bytes.starts_with(ZSTD_MAGIC) {
+        let _ = zstd::Decoder::new(&bytes[..]).ok()?.take(limit).read_to_end(&mut plain);
+        return Some(plain);
+    }
+    file.seek(SeekFrom::Start(size.saturating_sub(limit).max(limit))).ok()?;
+    file.take(limit).read_to_end(&mut bytes).ok()?;
+    (!bytes.starts_with(PROGRAM_MAGIC)).then_some(bytes)
+}
+
+fn has_integer_tokens(bytes: &[u8]) -> bool {
+    let tokens = token_number(0)..token_number(FIRST_TOKENS);
+    let numbers = bytes
+        .array_windows::<4>()
+        .flat_map(|word| [u32::from_be_bytes(*word), u32::from_le_bytes(*word)]);
+    let found = numbers
+        .filter(|number| usize::try_from(*number).is_ok_and(|number| tokens.contains(&number)));
+    BTreeSet::from_iter(found).len() >= MIN_INTEGERS
+}
+
+fn examine(file: &mut WrittenFile, bytes: &[u8], finder: &Finder) {
+    if bytes.contains(&0) {
+        file.has_tokens |= finder.in_field(bytes).next().is_some() || has_integer_tokens(bytes);
+        return;
+    }
+    let text = String::from_utf8_lossy(bytes);
+    for line in
+        text.lines().filter(|line| finder.in_line(line.as_bytes()).next().is_some()).take(MAX_LINES)
+    {
+        file.has_tokens = true;
+        file.lines += 1;
+        file.lines_with_level += usize::from(has_log_level(line));
+        file.json_lines += usize::from(line.starts_with('{'));
+    }
+}
+
+/// A directory, and what stands for it in a report.
+pub struct Root<'a> {
+    pub path: &'a Path,
+    pub label: &'a str,
+}
+
+/// Returns a path that is the same in every trial, with `*` for each word that has a digit.
+fn label(path: &Path, roots: &[Root<'_>]) -> String {
+    let relative = roots.iter().find_map(|root| {
+        Some(Path::new(root.label).join(path.strip_prefix(root.path.canonicalize().ok()?).ok()?))
+    });
+    let text = relative.as_deref().unwrap_or(path).to_string_lossy().replace(char::is_control, "?");
+    let text =
+        JOURNAL_SUFFIXES.iter().find_map(|suffix| text.strip_suffix(suffix)).unwrap_or(&text);
+    let mut label = String::new();
+    for part in text.split_inclusive(|character: char| !character.is_alphanumeric()) {
+        let separator = part.trim_start_matches(char::is_alphanumeric);
+        // A name such as `sqlite3` is not generated.
+        if part.starts_with(char::is_numeric) || part.matches(char::is_numeric).count() > 1 {
+            label.push('*');
+            label.push_str(separator);
+        } else {
+            label.push_str(part);
+        }
+    }
+    label
+}
+
+/// Returns the files in a directory, without following links.
+pub fn files_in(directory: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in directory.read_dir().into_iter().flatten().flatten() {
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            files.extend(files_in(&entry.path()));
+        } else {
+            files.push(entry.path());
+        }
+    }
+    files
+}
+
+/// The first of the roots that has a file gives it its name.
+pub fn survey(
+    paths: &BTreeSet<PathBuf>,
+    roots: &[Root<'_>],
+    finder: &Finder,
+) -> BTreeMap<String, WrittenFile> {
+    let mut files: BTreeMap<String, WrittenFile> = BTreeMap::new();
+    for path in paths.iter().flat_map(|path| path.canonicalize()) {
+        let label = label(&path, roots);
+        if files.get(&label).is_some_and(|file| file.has_tokens) {
+            continue;
+        }
+        let Some(bytes) = read_parts(&path) else { continue };
+        let file = files.entry(label).or_default();
+        file.has_tokens = finder
+            .in_line(path.file_name().unwrap_or_default().as_encoded_bytes())
+            .next()
+            .is_some();
+        examine(file, &bytes, finder);
+    }
+    files
+}
