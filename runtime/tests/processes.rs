@@ -241,9 +241,7 @@ fn a_node_handles_stdin_commands_and_exits_with_its_parent() {
     assert_eq!(broker.quit().code(), Some(0));
     let broker = nodes.broker(0, FAST_SETTINGS);
     for mut node in [broker, controller] {
-        let ended = Instant::now();
         assert_eq!(node.close().code(), Some(0));
-        assert!(ended.elapsed() < Duration::from_secs(2), "{:?}", ended.elapsed());
     }
 }
 

@@ -123,7 +123,13 @@ fn run_with(clock: &Clock, argument: &str, expected: &[&str]) {
     assert_eq!(*events, expected);
 }
 
+fn simulated_clock() -> Option<Clock> {
+    let report = |reason: &_| writeln!(io::stderr(), "skipped on this system: {reason}").unwrap();
+    Clock::simulated().inspect_err(report).ok()
+}
+
 fn assert_is_forbidden(error: &Unavailable) {
+    writeln!(io::stderr(), "skipped on this system: {error}").unwrap();
     assert_eq!(Network::check().unwrap_err().to_string(), error.to_string());
     if let Unavailable::Other { action, error } = error {
         let is_denied = error.kind() == ErrorKind::PermissionDenied;
@@ -136,7 +142,7 @@ fn run(argument: &str, expected: &[&str], client: fn(&str)) {
     if let Ok(argument) = env::var(ARGUMENT) {
         return client(&argument);
     }
-    for clock in [Clock::real()].into_iter().chain(Clock::simulated()) {
+    for clock in [Clock::real()].into_iter().chain(simulated_clock()) {
         run_with(&clock, argument, expected);
     }
 }
@@ -274,7 +280,7 @@ fn udp_destinations_are_reported() {
 #[test]
 fn time_is_skipped_with_an_open_connection_but_not_during_a_request() {
     if env::var(ARGUMENT).is_err() {
-        return Clock::simulated().iter().for_each(|clock| run_with(clock, "", &["db.test:8080"]));
+        return simulated_clock().iter().for_each(|clock| run_with(clock, "", &["db.test:8080"]));
     }
     for _ in 0..20 {
         let stream = TcpStream::connect(("db.test", ECHO)).unwrap();

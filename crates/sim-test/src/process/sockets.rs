@@ -246,11 +246,17 @@ fn attribute(mut attributes: &[u8], kind: u16) -> Option<&[u8]> {
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
+    use std::io::Write as _;
     use std::net::{TcpListener, TcpStream};
     use std::os::unix::net::{UnixListener, UnixStream};
 
     use super::*;
     use crate::process::Workspace;
+
+    /// A kernel can be built without `sock_diag`.
+    fn report_skip(error: &impl Display) {
+        writeln!(io::stderr(), "skipped on this system: sock_diag: {error}").unwrap();
+    }
 
     #[test]
     fn the_user_of_a_client_is_known() {
@@ -258,8 +264,7 @@ mod tests {
         let server = listener.local_addr().unwrap();
         let _stream = TcpStream::connect(server).unwrap();
         let (_accepted, client) = listener.accept().unwrap();
-        // A kernel can be built without sock_diag.
-        if connections(&BTreeSet::new(), AF_INET).is_ok() {
+        if connections(&BTreeSet::new(), AF_INET).inspect_err(report_skip).is_ok() {
             assert_eq!(client_user(client, server).unwrap(), Some(Uid::effective()));
         }
     }
@@ -276,8 +281,7 @@ mod tests {
         let _client = TcpStream::connect(address).unwrap();
         let inodes = descendants::socket_inodes(&[Process::read(Pid::this()).unwrap()]);
         for (family, peer) in [(AF_INET, Peer::Tcp(address)), (AF_UNIX, Peer::Unix(path))] {
-            // A kernel can be built without sock_diag.
-            let Ok(found) = connections(&inodes, family) else { continue };
+            let Ok(found) = connections(&inodes, family).inspect_err(report_skip) else { continue };
             assert!(found.iter().any(|connection| connection.peer == peer), "{peer}");
             assert!(connections(&BTreeSet::new(), family).unwrap().is_empty());
         }

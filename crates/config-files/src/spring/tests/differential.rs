@@ -30,7 +30,8 @@ fn write(application: &Application, directory: &Path) {
 #[expect(clippy::disallowed_methods, reason = "the test runs another program on real files")]
 fn the_reader_agrees_with_spring_boot() {
     let Ok(class_path) = env::var("SEEDLOG_SPRING_CLASS_PATH") else {
-        return println!("skipped: run scripts/test-spring-config");
+        let line = b"skipped: run scripts/test-spring-config\n";
+        return std::io::Write::write_all(&mut std::io::stderr(), line).unwrap();
     };
     let number = |name| env::var(name).unwrap().parse::<u64>().unwrap();
     let first = number("SEEDLOG_SPRING_SEED");
