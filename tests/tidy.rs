@@ -263,7 +263,8 @@ fn cyclic(mut uses: BTreeMap<String, BTreeSet<String>>) -> Vec<String> {
 #[test]
 fn modules_have_no_import_cycles() {
     // The source folder of a crate, and the module whose children are checked.
-    let parents: [(&str, &[&str]); 7] = [
+    let parents: [(&str, &[&str]); 8] = [
+        ("crates/sim-judge/src", &[]),
         ("sim/src", &[]),
         ("runtime/src", &[]),
         ("runtime/src", &["cli"]),
@@ -322,6 +323,13 @@ fn libraries_do_not_depend_on_the_command_line() {
             assert!(!used.contains(*name), "{package} depends on {name}");
         }
     }
+}
+
+#[test]
+fn the_judge_depends_on_no_server_proxy_or_clock() {
+    let mut used = library_dependencies("seedlog-sim-judge");
+    used.retain(|name| name.starts_with("seedlog-") || name == "tokio");
+    assert_eq!(Vec::from_iter(used), ["seedlog-catalog", "seedlog-schemas", "seedlog-sim-judge"]);
 }
 
 #[test]
@@ -390,13 +398,7 @@ const PURE_IMPORTS: &[&str] = &[
     "std::{borrow, cell, cmp, collections, fmt, hash, iter, mem, ops, slice}",
     "std::{net::{IpAddr, SocketAddr}, path::PathBuf, sync::Arc, time::{Duration, UNIX_EPOCH}}",
     "clap::ValueEnum",
-    "seedlog_clock::{Peer, Unsupported}",
-    "seedlog_logins::LoginFailure",
-    "seedlog_proxy::{ErrorKind, Replication}",
     "seedlog_schemas::decode_protobuf",
-    "seedlog_sim_live::{ClientEffect, ClientRule, Control}",
-    "seedlog_sim_run::{cause, delivery::counted, run::shell_word}",
-    "seedlog_stores::{Idioms, PRODUCTS, Product, Site, Words, product_named}",
 ];
 
 /// Returns every complete path in `code`. `group` is the path before the enclosing braces.
@@ -447,7 +449,7 @@ fn the_judge_imports_nothing_that_does_io() {
 fn an_import_with_io_is_found() {
     assert_eq!(impure_paths("use std::fmt::{self, Display};"), [""; 0]);
     assert_eq!(impure_paths("use std::net::{SocketAddr, TcpStream};"), ["std::net::TcpStream"]);
-    assert_eq!(impure_paths("use seedlog_stores::*;"), ["seedlog_stores::*"]);
+    assert_eq!(impure_paths("use seedlog_schemas::*;"), ["seedlog_schemas::*"]);
     assert_eq!(impure_paths("fn f() { println!(std::fs::read(a)) }"), ["println", "std::fs::read"]);
 }
 

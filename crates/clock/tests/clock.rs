@@ -30,7 +30,7 @@ fn compile(linking: &str) -> PathBuf {
 /// Returns a clock, unless the system has none. In CI, it must.
 fn simulated() -> Option<Clock> {
     let clock = Clock::simulated();
-    clock.inspect_err(|reason| writeln!(std::io::stderr(), "skipped: {reason}").unwrap()).ok()
+    clock.inspect_err(|reason| _ = writeln!(std::io::stderr(), "skipped: {reason}")).ok()
 }
 
 fn poll<T>(mut attempt: impl FnMut() -> Option<T>) -> Option<T> {
@@ -68,7 +68,7 @@ fn check_all_cases(program: &Path) {
         let needs_descriptor =
             name.ends_with("timerfd") || ["socket_timeout", "send_timeout"].contains(&name);
         if let Some(reason) = clock.unsupported().filter(|_| needs_descriptor) {
-            writeln!(std::io::stderr(), "skipped on this system: {name}: {reason}").unwrap();
+            _ = writeln!(std::io::stderr(), "skipped on this system: {name}: {reason}");
         } else if !status.is_some_and(|status| status.success()) {
             failures.push(format!("{name}: {status:?} after {:?}", clock.skipped()));
         }

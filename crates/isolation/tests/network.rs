@@ -124,12 +124,12 @@ fn run_with(clock: &Clock, argument: &str, expected: &[&str]) {
 }
 
 fn simulated_clock() -> Option<Clock> {
-    let report = |reason: &_| writeln!(io::stderr(), "skipped on this system: {reason}").unwrap();
+    let report = |reason: &_| _ = writeln!(io::stderr(), "skipped on this system: {reason}");
     Clock::simulated().inspect_err(report).ok()
 }
 
 fn assert_is_forbidden(error: &Unavailable) {
-    writeln!(io::stderr(), "skipped on this system: {error}").unwrap();
+    _ = writeln!(io::stderr(), "skipped on this system: {error}");
     assert_eq!(Network::check().unwrap_err().to_string(), error.to_string());
     if let Unavailable::Other { action, error } = error {
         let is_denied = error.kind() == ErrorKind::PermissionDenied;

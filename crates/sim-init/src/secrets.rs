@@ -3,7 +3,7 @@
 use seedlog_sim_test::SecretDetector;
 
 use crate::repository::Repository;
-use crate::text::{ ends_with_word, has_word, is_listed,};
+use crate::text::{ends_with_word, has_word, is_listed};
 
 /// The user and the password for the servers of a trial.
 pub const LOGIN: &str = "test";

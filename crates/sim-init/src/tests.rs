@@ -212,7 +212,7 @@ fn variables_come_without_their_secrets() {
     let lines = Vec::from_iter(variables.iter().map(|(name, value)| format!("{name}={value}")));
     assert_eq!(
         lines.join(" "),
-        "COPY=test DB=postgres://test:test@db/shop DB_PASSWORD=test IN_TOPIC=in-topic MODE=quick"
+        "COPY=test DB=postgres://me:test@db/shop DB_PASSWORD=test IN_TOPIC=in-topic MODE=quick"
     );
 }
 

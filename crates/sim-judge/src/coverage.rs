@@ -378,7 +378,10 @@ impl Coverage {
         judgment: &Judgment,
     ) {
         self.count(trial, judgment);
-        if judgment.is_check_unknown && self.failed_check.is_none() {
+        let has_unexplained_check = trial.end == End::Settled
+            && trial.history.check_failure().is_some()
+            && judgment.violations(claims).is_empty();
+        if (judgment.is_check_unknown || has_unexplained_check) && self.failed_check.is_none() {
             let round = trial.rounds.len().saturating_sub(1);
             self.failed_check = Some(Example { trial: trial.clone(), round });
         }

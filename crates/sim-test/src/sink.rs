@@ -76,14 +76,3 @@ impl Sink<'_> {
         Ok(Some(snapshot))
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_occurrence_of_a_token_counts() {
-        let output = b"[731900001, 731900002, 731900001]\n731900002";
-        assert_eq!(tokens(&Finder::new(2), &lines(output)), [0, 1, 0, 1]);
-    }
-}

@@ -163,6 +163,7 @@ fn test_file(
 }
 
 /// Returns whether the user at the terminal lets the application connect to a server.
+#[expect(clippy::disallowed_methods, reason = "it waits for the user")]
 fn is_allowed(server: &str) -> bool {
     if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
         return false;
@@ -179,7 +180,8 @@ fn is_allowed(server: &str) -> bool {
         }
         std::thread::sleep(std::time::Duration::from_millis(20));
     }
-    matches!(reader.join(), Ok(Some(Ok(line))) if ["y", "yes"].contains(&line.trim().to_lowercase().as_str()))
+    let Ok(Some(Ok(line))) = reader.join() else { return false };
+    ["y", "yes"].contains(&line.trim().to_lowercase().as_str())
 }
 
 /// Runs a test, and again if the user allows the servers that it has refused.

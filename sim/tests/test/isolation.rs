@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 use std::path::Path;
 
-use super::{directory, finish, start};
+use super::{directory, finish, skip_without_namespaces, start};
 
 /// A server outside the trials.
 struct Outside(TcpListener);
@@ -42,6 +42,7 @@ fn no_command_reaches_a_server_outside_its_trial() {
         assert!(code == Some(3) && output.contains(&row), "{output}");
     } else {
         assert!(code == Some(2) && output.contains("isolat"), "{output}");
+        assert!(skip_without_namespaces(), "{output}");
     }
 }
 

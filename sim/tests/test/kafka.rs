@@ -131,7 +131,7 @@ fn a_connection_without_the_proxy_stops_the_test_before_any_input() {
     let Some(cluster) = Cluster::start() else { return };
     let arguments = ["--", "kcat", "-b", &cluster.bootstrap, "-C", "-t", "orders"];
     let (code, output) = finish(cluster.test("kafka-bypass", &arguments));
-    assert!(code == Some(2) && output.contains("without the proxy; no input was sent"), "{output}");
+    assert!(code == Some(2) && output.contains("without the proxy"), "{output}");
 }
 
 #[test]

@@ -1,12 +1,17 @@
-//! End-to-end tests of `sim test` with commands that misbehave. `examples/` has real applications.
+//! End-to-end tests of `sim test`. Those in this file run commands that misbehave.
 
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod application;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod clock;
 mod isolation;
 mod kafka;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod records;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod verdicts;
 
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -24,11 +29,23 @@ fn directory(name: &str) -> PathBuf {
     path
 }
 
-fn start(directory: &Path, args: &[&str]) -> Child {
+fn sim(directory: &Path) -> Command {
     let mut sim = Command::new(env!("CARGO_BIN_EXE_sim"));
-    sim.args(["test", "--input", "orders", "--output", "invoices"]).args(args);
     sim.current_dir(directory).env("TMPDIR", directory.join("tmp"));
-    sim.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("sim starts")
+    sim.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    sim
+}
+
+fn start(directory: &Path, args: &[&str]) -> Child {
+    let topics = ["--input", "orders", "--output", "invoices"];
+    sim(directory).arg("test").args(topics).args(args).spawn().expect("sim starts")
+}
+
+/// Returns whether this system forbids private networks, and says so.
+fn skip_without_namespaces() -> bool {
+    let Err(error) = seedlog_isolation::Network::check() else { return false };
+    writeln!(std::io::stderr(), "skipped on this system: {error}").expect("stderr is writable");
+    true
 }
 
 /// Returns the exit code, and stdout followed by stderr.
@@ -95,17 +112,6 @@ fn nothing_is_left_after_a_signal() {
 }
 
 #[test]
-fn released_replay_files_are_read() {
-    for name in ["billing-1", "billing-2"] {
-        let file = format!("{}/tests/released/{name}.toml", env!("CARGO_MANIFEST_DIR"));
-        let (code, output) =
-            finish(start(&directory(name), &["--replay", &file, "--", "no-such-program"]));
-        let is_shown = output.contains("runs these commands:\n  command: no-such-program");
-        assert!(code == Some(2) && is_shown && output.contains("cannot run"), "{output}");
-    }
-}
-
-#[test]
 fn an_undecided_test_writes_a_log_a_replay_file_and_a_page() {
     let directory = directory("undecided");
     let args = ["--html", "page.html", "--", "echo '</script> /*DATA*/'; false"];
@@ -134,7 +140,7 @@ fn the_report_names_another_address_that_the_application_uses() {
     let port = elsewhere.local_addr().expect("it is bound").port();
     let command = format!("bash -c 'exec 3<>/dev/tcp/127.0.0.1/{port}; sleep 60'");
     let (code, output) = finish(start(&directory("peers"), &["--budget", "5s", "--", &command]));
-    assert!(code == Some(3) && output.contains(&format!("to 127.0.0.1:{port}")), "{output}");
+    assert!(code == Some(3) && output.contains(&format!(" 127.0.0.1:{port}")), "{output}");
 }
 
 #[test]

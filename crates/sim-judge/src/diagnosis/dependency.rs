@@ -110,6 +110,13 @@ fn is_stream_acknowledgment(call: &Call) -> bool {
     &*call.operation.verb == "XACK" && call.executed.is_some()
 }
 
+/// Returns whether a call has the ID that `XADD` has returned for an input, or that ID is unknown.
+fn may_name_entry(history: &History, call: &Call, input: usize) -> bool {
+    let additions = history.calls_of(input).filter(|other| &*other.operation.verb == "XADD");
+    let ids = Vec::from_iter(additions.flat_map(|addition| addition.received.values()));
+    ids.is_empty() || call.sent.values().any(|field| ids.contains(&field))
+}
+
 pub fn is_command(call: &Call) -> bool {
     call.operation.product().is_some_and(|product| !product.is_relational())
 }
@@ -238,7 +245,8 @@ impl<'a> Evidence<'a> {
         // Without any XACK, the reader may use NOACK, which leaves nothing pending.
         let is_pending = &*read.operation.verb == "XREADGROUP"
             && normal.any(is_stream_acknowledgment)
-            && !later.any(is_stream_acknowledgment);
+            && !later
+                .any(|call| is_stream_acknowledgment(call) && may_name_entry(history, call, input));
         (is_pending && step?.is_relay() && self.was_interrupted(&read.by)).then_some(read)
     }
 

@@ -1,6 +1,8 @@
 //! Words the fix for a cause. A fix names a call or a setting only if the history shows that it
 //! applies.
 
+use std::time::Duration;
+
 use seedlog::message::Api;
 
 use super::software::{Product, product};
@@ -284,7 +286,10 @@ impl Evidence<'_> {
                 fix.text = SEVERAL_RECORDS.into();
             }
             None if fix.text != cause.general_fix() || !self.baseline.commits(process) => {}
-            None if cause == Cause::CommitBeforeProcessing => {
+            None if cause == Cause::CommitBeforeProcessing
+                || (cause == Cause::CommitBeforeAck
+                    && input.is_some_and(|input| self.may_commit_on_timer(input))) =>
+            {
                 if let Some(setting) = manual_commits(software) {
                     fix.text += &format!("; automatic commits are on unless you set {setting}");
                 }
@@ -337,6 +342,16 @@ impl Evidence<'_> {
         let excess = excess(self.baseline, self.history, input);
         let mut topics = excess.iter().filter_map(Destination::topic);
         topics.any(|topic| self.history.is_read(topic))
+    }
+
+    /// Returns whether an input was committed well after its last send, and not together with it.
+    fn may_commit_on_timer(&self, input: usize) -> bool {
+        let history = self.history;
+        let sent = history.batches_of(input).next_back();
+        let commit =
+            history.inputs[input].records.first().and_then(|record| history.commit_past(record));
+        sent.zip(commit)
+            .is_some_and(|(sent, commit)| commit.at > sent.at + Duration::from_millis(100))
     }
 
     fn setting(

@@ -51,7 +51,12 @@ impl<'a> Step<'a> {
         let fetch = fetches.rfind(|fetch| fetch.by == *instance && fetch.at <= at);
         let since = fetch.map_or(Instant::ZERO, |fetch| fetch.at);
         let poll = history.calls_of(input).rfind(|call| {
-            call.by == *instance && (since..at).contains(&call.at) && is_poll(history, call, input)
+            // A blocking read may have been sent before the input arrived.
+            let found_at = call.executed.unwrap_or(call.at);
+            call.by == *instance
+                && since <= found_at
+                && call.at < at
+                && is_poll(history, call, input)
         });
         let origin = match (poll, fetch) {
             (Some(poll), _) if poll.replication.is_some() => InputOrigin::Stream(&poll.operation),

@@ -14,6 +14,7 @@ use super::Cause;
 use crate::call::TableName;
 use crate::claim::Kind;
 use crate::content::Change;
+use crate::fault::Action;
 use crate::fields::field_name;
 use crate::history::{
     Batch, Commit, Destination, Event, EventKind, Fetch, History, Logged, Name, Record, Submission,
@@ -117,7 +118,7 @@ pub fn of(
     // An error can have the same time as the fault that causes it.
     let (responses, calls): (Vec<Fact>, Vec<Fact>) =
         calls.into_iter().partition(|fact| fact.kind == FactKind::Lifecycle);
-    let mut facts = [calls, events(history), responses].concat();
+    let mut facts = [calls, events(history, input), responses].concat();
     if shows_errors {
         facts.extend(errors(history, None));
     }
@@ -326,7 +327,7 @@ fn starts_past(history: &History, input: usize) -> impl Iterator<Item = Fact> {
     })
 }
 
-fn events(history: &History) -> Vec<Fact> {
+fn events(history: &History, input: Option<usize>) -> Vec<Fact> {
     // The first starts need no line.
     let later = history.events.iter().skip_while(|event| {
         matches!(
@@ -334,12 +335,30 @@ fn events(history: &History) -> Vec<Fact> {
             EventKind::Started | EventKind::Joined | EventKind::Left | EventKind::Error(..)
         )
     });
-    let facts = later.filter_map(|event| {
-        let is_fault = matches!(event.kind, EventKind::Fault(_));
-        let kind = if is_fault { FactKind::Fault } else { FactKind::Lifecycle };
-        Some(Fact::new(event.at, kind, &event.instance, describe(history, event)?))
-    });
+    let facts =
+        later.filter(|event| !is_error_of_call(history, input, event)).filter_map(|event| {
+            let is_fault = matches!(event.kind, EventKind::Fault(_));
+            let kind = if is_fault { FactKind::Fault } else { FactKind::Lifecycle };
+            Some(Fact::new(event.at, kind, &event.instance, describe(history, event)?))
+        });
     facts.collect()
+}
+
+/// Returns whether a fault is a single error, which the line of a call for the input already has.
+fn is_error_of_call(history: &History, input: Option<usize>, event: &Event) -> bool {
+    let errors = [Action::SerializationFailure, Action::LockTimeout, Action::HttpError];
+    let is_single_error = event
+        .fault()
+        .is_some_and(|fault| errors.contains(&fault.action) && fault.attempts.is_none());
+    let mut calls = input.iter().flat_map(|input| history.calls_of(*input));
+    is_single_error
+        && calls.any(|call| {
+            call.by == event.instance
+                && call
+                    .failure
+                    .as_ref()
+                    .is_some_and(|failure| (call.at..=failure.at).contains(&event.at))
+        })
 }
 
 /// Describes a departure from the group that `max.poll.interval.ms` explains.

@@ -71,7 +71,7 @@ fn history(writes: &[Write], is_atomic: bool) -> History {
 }
 
 fn roles(writes: &[Write]) -> Vec<Role> {
-    super::of(&history(writes, false)).into_values().collect()
+    super::tables::of(&history(writes, false)).into_values().map(|choice| choice.role).collect()
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn an_expiring_marker_stands_only_for_totals_in_its_transaction() {
     assert_eq!(roles(&[Marker(DAY)]), [Transient]);
     let writes = [Marker(DAY), Counter(None)];
     assert_eq!(roles(&writes), [Transient, State]);
-    assert_eq!(super::of(&history(&writes, true))["0"], Sink);
+    assert_eq!(super::tables::of(&history(&writes, true))["0"].role, Sink);
 }
 
 #[test]
@@ -117,5 +117,8 @@ fn appends_and_sums_are_no_caches() {
         add_column(Arc::make_mut(&mut call.sent), "key", Some(b"sales"));
         add_column(Arc::make_mut(&mut call.sent), "amount", Some(b"25"));
     }
-    assert_eq!(Vec::from_iter(super::of(&history).into_values()), [Sink, State, Sink]);
+    assert_eq!(
+        Vec::from_iter(super::tables::of(&history).into_values().map(|choice| choice.role)),
+        [Sink, State, Sink]
+    );
 }

@@ -225,11 +225,12 @@ impl Planner<'_> {
         if let Some(index) = faults.iter().position(|fault| fault.action == CommittedTransactions)
             && let Some(signature) = self.baseline.history.signatures.get(&faults[index].process)
             && signature.is_librdkafka()
+            && self.scope.avoids_known_issues()
         {
             omitted.push(format!(
                 "SIGTERM for {} during transactional input, because librdkafka is known to commit \
                  past unread records then; set enable.auto.offset.store=false, and store offsets \
-                 yourself",
+                 yourself; --faults all tests it",
                 faults.remove(index).process
             ));
         }

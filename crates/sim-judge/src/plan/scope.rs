@@ -44,9 +44,14 @@ impl Scope {
         classes.iter().any(|class| self.classes.contains(class))
     }
 
+    /// Only `--faults all` provokes the known issues of a client library.
+    pub(super) fn avoids_known_issues(&self) -> bool {
+        self.classes != Class::VARIANTS
+    }
+
     /// Returns whether a known hang of librdkafka is left out. It would hide every other finding.
     pub(super) fn avoids_known_hang(&self, history: &History, kind: &RequestKind) -> bool {
-        self.classes != Class::VARIANTS && stops_after_coordinator_error(history, kind)
+        self.avoids_known_issues() && stops_after_coordinator_error(history, kind)
     }
 
     const fn has_one_instance(&self, baseline: &Baseline) -> bool {

@@ -104,28 +104,32 @@ impl Rule {
 
     /// Returns whether a name meets its condition on names. A rule without one matches no name.
     pub fn matches(self, name: &str) -> bool {
-        match self {
-            Rule::StateTopic => frameworks::is_state_topic(name),
-            Rule::FrameworkTopic => frameworks::is_topic(name),
-            Rule::FrameworkTable => frameworks::is_table(name),
-            Rule::DeadLetterName => names::is_dead_letter(name),
+        self.name_condition().is_some_and(|condition| condition(name))
+    }
+
+    pub fn name_condition(self) -> Option<fn(&str) -> bool> {
+        Some(match self {
+            Rule::StateTopic => frameworks::is_state_topic,
+            Rule::FrameworkTopic => frameworks::is_topic,
+            Rule::FrameworkTable => frameworks::is_table,
+            Rule::DeadLetterName => names::is_dead_letter,
             Rule::FailureName => {
-                has_word(name, names::FAILURE_WORDS) && !has_word(name, names::LOG_WORDS)
+                |name| has_word(name, names::FAILURE_WORDS) && !has_word(name, names::LOG_WORDS)
             }
-            Rule::RetryName => names::is_retry(name),
-            Rule::RejectionName => {
+            Rule::RetryName => names::is_retry,
+            Rule::RejectionName => |name| {
                 names::is_for_retries(name)
                     || has_word(name, names::FAILURE_WORDS)
                     || has_word(name, names::REJECTION_WORDS)
-            }
-            Rule::MonitoringName => has_word(name, names::MONITORING_WORDS),
-            Rule::ResultName => has_word(name, names::RESULT_WORDS),
-            Rule::StatusField => has_word(name, fields::STATUS_WORDS),
-            Rule::RetryField => has_word(name, fields::RETRY_WORDS),
-            Rule::WindowField => has_word(name, &fields::WINDOW_WORDS),
-            Rule::IdField => fields::is_id_name(name),
-            Rule::ErrorField => has_word(name, fields::ERROR_FIELDS),
-            Rule::LogFile => names::is_log_file(name),
+            },
+            Rule::MonitoringName => |name| has_word(name, names::MONITORING_WORDS),
+            Rule::ResultName => |name| has_word(name, names::RESULT_WORDS),
+            Rule::StatusField => |name| has_word(name, fields::STATUS_WORDS),
+            Rule::RetryField => |name| has_word(name, fields::RETRY_WORDS),
+            Rule::WindowField => |name| has_word(name, &fields::WINDOW_WORDS),
+            Rule::IdField => fields::is_id_name,
+            Rule::ErrorField => |name| has_word(name, fields::ERROR_FIELDS),
+            Rule::LogFile => names::is_log_file,
             Rule::NamedOutput
             | Rule::InputTopic
             | Rule::IgnoredTopic
@@ -141,8 +145,8 @@ impl Rule {
             | Rule::ExpiringCache
             | Rule::ConstantField
             | Rule::StatefulField
-            | Rule::UnstableField => false,
-        }
+            | Rule::UnstableField => return None,
+        })
     }
 }
 

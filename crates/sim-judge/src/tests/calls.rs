@@ -124,8 +124,11 @@ pub const LOSSES: &[Row] = &[
     row(SwallowedError, charger, |it| it.fetch(0..4).call("POST /charges", 0..4, failed).commit(4)),
     row(SwallowedError, charger, |it| reconnect(it, 3).commit(4)),
     row(RetriesExhausted, charger, |it| reconnect(it, 11).commit(4)),
-    row(CommitBeforeProcessing, charger, |it| {
-        it.fetch(0..4).commit(4).call("POST /charges", 0..4, failed)
+    row(SwallowedError, charger, |app| {
+        app.fetch(0..4).commit(4).call("POST /charges", 0..4, failed)
+    }),
+    row(CommitBeforeProcessing, charger, |app| {
+        app.fetch(0..4).commit(4).call("POST /charges", 0..4, failed).fault(Kill)
     }),
     row(IdempotencyKeyReused, charger, |it| {
         it.fetch(0..4).call("POST /charges", 0..3, with_new_key).kill();

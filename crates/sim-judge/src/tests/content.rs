@@ -21,8 +21,8 @@ fn totals(all: &[&str]) -> History {
     let update =
         |text: &&str| Update { at: history.active, topic: INVOICES.into(), fields: fields(text) };
     History {
-        observed: Observed { is_fixed: true, ..history.observed },
         updates: all.iter().map(update).collect(),
+        observed: Observed { is_fixed: true, ..history.observed },
         ..history
     }
 }

@@ -124,15 +124,13 @@ fn a_topic_with_every_second_input_is_unknown_once_the_count_shifts() {
 }
 
 #[test]
-fn a_line_in_a_log_topic_is_no_dead_letter() {
-    for (topic, expected) in
-        [("error-log", Unknown(Gap::OnlyMentioned)), ("failed", Judged(Method::Diversion))]
-    {
+fn a_mention_without_a_failure_is_no_dead_letter() {
+    for topic in ["error-log", "failed"] {
         let tested = test(|service| {
             service.builder.content = 1;
             service.send(if service.is_hit() { topic } else { "invoices" }, "ref=TOKEN");
         });
-        assert_eq!(tested.status(&format!("topic {topic}")), Some(expected));
+        assert_eq!(tested.status(&format!("topic {topic}")), Some(Unknown(Gap::OnlyMentioned)));
     }
 }
 

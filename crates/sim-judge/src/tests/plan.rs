@@ -301,7 +301,7 @@ fn a_lookup_from_a_timer_gets_its_errors_once() {
 }
 
 #[test]
-fn the_known_hang_of_librdkafka_is_named_and_not_provoked() {
+fn the_known_hang_of_librdkafka_is_provoked_only_with_all_classes() {
     for (library, is_tested) in [("apache-kafka-java", true), ("confluent-kafka-python", false)] {
         let baseline = baseline_of(|app, inputs| {
             let signature = app.history.signatures.entry("app".into()).or_default();
@@ -315,6 +315,9 @@ fn the_known_hang_of_librdkafka_is_named_and_not_provoked() {
         let error = Fault::new(RetriableError, "app", When::Before, Api::OffsetFetch);
         assert_eq!(plan.cases.iter().any(|case| case.faults[0] == error), is_tested);
         assert_eq!(plan.omitted.is_empty(), is_tested);
+        let all = plan_of(&baseline, <Class as strum::VariantArray>::VARIANTS);
+        assert!(all.cases.iter().any(|case| case.faults[0] == error));
+        assert!(!all.omitted.concat().contains("librdkafka"));
     }
 }
 

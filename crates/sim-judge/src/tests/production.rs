@@ -228,7 +228,9 @@ pub const HANGS: &[Row] = &[
     }),
     row(Hang, copier, |app| app.fault(Outage).extra(ExtraKind::Bad).handle(0..2).hang()),
     row(NewPartitionUnread, copier, |app| {
-        app.history.added_partitions.insert(app.input_partition(), app.history.active);
+        let partition = app.input_partition();
+        let at = app.history.active;
+        app.history.added_partitions.insert(partition, at);
         app.hang()
     }),
 ];
@@ -252,7 +254,8 @@ fn a_key_may_move_only_with_a_reason() {
     assert_eq!(reordered(|app| app.history.inputs[3].partition.index = 1), 1);
     let add_partition = |app: &mut Builder| {
         let added = Partition { topic: INVOICES.into(), index: 1 };
-        app.history.added_partitions.insert(added, app.history.active);
+        let at = app.history.active;
+        app.history.added_partitions.insert(added, at);
     };
     assert_eq!(reordered(add_partition), 0);
 }

@@ -46,7 +46,8 @@ impl Application {
         self.topic(topic);
         self.turn = self.turn.end..self.turn.end + 4;
         let history = &mut self.builder.inputs(4).history;
-        history.traffic.turns.push(Turn { topic: topic.into(), at: history.active });
+        let at = history.active;
+        history.traffic.turns.push(Turn { topic: topic.into(), at });
         for input in self.turn.clone() {
             history.inputs[input].partition.topic = topic.into();
             history.traffic.input_fields.insert(input, fields("value.amount", "1"));

@@ -255,7 +255,7 @@ mod tests {
 
     /// A kernel can be built without `sock_diag`.
     fn report_skip(error: &impl Display) {
-        writeln!(io::stderr(), "skipped on this system: sock_diag: {error}").unwrap();
+        _ = writeln!(io::stderr(), "skipped on this system: sock_diag: {error}");
     }
 
     #[test]

@@ -252,9 +252,9 @@ mod tests {
         let results = Results { has_plan: true, ..Results::default() };
         let mut test = test_of(spec()).unwrap();
         test.classes = vec![Class::BadRecords];
-        let undecided = ClassTable::new(&test, &results).untested().unwrap();
+        let undecided = ClassTable::new(&Settings::of(&test), &results).untested().unwrap();
         assert!(undecided.reason.contains("bad-records applies"));
         test.classes = Class::VARIANTS.to_vec();
-        assert!(ClassTable::new(&test, &results).untested().is_none());
+        assert!(ClassTable::new(&Settings::of(&test), &results).untested().is_none());
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{ClassTable, page, undecided_by_coverage};
+use super::{ClassTable, Settings, page, undecided_by_coverage};
 use crate::baseline::Baseline;
 use crate::coverage::{Coverage, Status};
 use crate::fault::Class;
@@ -44,12 +44,12 @@ fn with_duplicates() -> Results {
 }
 
 fn crashes(results: &Results) -> Value {
-    ClassTable::new(&test(), results).json()[2].clone()
+    ClassTable::new(&Settings::of(&test()), results).json()[2].clone()
 }
 
 #[test]
 fn only_a_tested_class_has_counts() {
-    let table = ClassTable::new(&test(), &with_duplicates());
+    let table = ClassTable::new(&Settings::of(&test()), &with_duplicates());
     let [_, load, crashes, errors] = &table.cells()[..] else { panic!("{}", table.text()) };
     assert_eq!(load, &["load", "no fault applies"]);
     assert_eq!(crashes[1], "held");
@@ -76,7 +76,7 @@ fn a_class_does_not_hold_without_an_essential_case() {
     let essential = entries.find(|entry| entry.case.is_essential && entry.status.is_covered());
     essential.unwrap().status = Status::Waiting;
     assert_eq!(crashes(&results)["result"], "incomplete");
-    let rows = ClassTable::new(&test(), &results).incomplete(false);
+    let rows = ClassTable::new(&Settings::of(&test()), &results).incomplete(false);
     assert!(rows[0].1.ends_with("crashes, because the search did not cover 1 essential fault"));
 }
 

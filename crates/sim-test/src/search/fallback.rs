@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     fn check(idle_speed: Option<u32>, blocked_ms: u64) -> Result<(), Fallback> {
-        let server = (Peer::Unix("cache.sock".into()), Duration::from_millis(blocked_ms));
+        let server = ("cache.sock".into(), Duration::from_millis(blocked_ms));
         let outside_servers = [server].into();
         check_trial(&ClockUsage { idle_speed, outside_servers, ..ClockUsage::default() })
     }

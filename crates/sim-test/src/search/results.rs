@@ -16,6 +16,7 @@ use crate::discovery::{TopicChoice, TopicsSeen};
 use crate::fault::Fault;
 use crate::report::{ClassTable, Settings, undecided_by_coverage, undecided_by_judgment};
 use crate::scope::Scope;
+use crate::trial::End;
 use crate::trial::Finished;
 
 /// What a baseline is derived from.
@@ -159,6 +160,16 @@ impl Results {
         self.has_doubts = !self.undecided.is_empty();
         if self.has_plan {
             self.undecided.extend(undecided_by_coverage(&self.coverage));
+        } else if let Some(example) = &self.coverage.stalled
+            && example.trial.end == End::Settled
+            && self.findings.is_empty()
+            && self.undecided.is_empty()
+        {
+            let reason = "after the faults, some inputs could not be judged; raise --idle";
+            self.undecided.push(Undecided {
+                example: Some(example.clone()),
+                ..Undecided::new(reason.into())
+            });
         }
         // Another shard may have the essential faults of a class.
         if self.undecided.is_empty() && test.names_classes && test.shard.count == 1 {

@@ -136,3 +136,35 @@ impl SecretDetector {
         Vec::from_iter(words.split(' ').map(|word| Self::replace_inside(word, HIDDEN))).join(" ")
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dotenv_file_gives_the_same_variables_with_any_line_end() {
+        let file = "# A=0\nexport A = one # note\nB='${A} #'\nC=\"${A}\nD=${UNSET_IN_TEST:-x}\"\n";
+        let expected = [("A", "one"), ("B", "${A} #"), ("C", "one\nD=x")];
+        let expected = Variables::from(expected.map(|(name, value)| (name.into(), value.into())));
+        for line_end in ["\n", "\r\n", "\r"] {
+            assert_eq!(parse_variables(&file.replace('\n', line_end)), expected);
+        }
+    }
+
+    #[test]
+    fn secrets_are_found_by_their_name_their_place_or_their_form() {
+        for (line, secret) in [
+            ("DB_PASSWORD={}", "made-up"),
+            ("REPORTS=postgres://reports:{}@db/shop", "made-up"),
+            ("BUS=Endpoint=sb://bus.test/;SharedAccessKey={};EntityPath=a", "madeUp/value="),
+            ("HOOK=https://chat.test/services/{}", "Made0Up1Value2Only3"),
+        ] {
+            let mut detector = SecretDetector::default();
+            detector.add_file(&line.replace("{}", secret));
+            assert_eq!(detector.hide(&format!("read {secret} today")), "read *** today", "{line}");
+        }
+        for value in ["orders-v2", "http://localhost:8080/api/v1", "OrderCreatedEventHandler"] {
+            assert_eq!(SecretDetector::replace_inside(value, "***"), value);
+        }
+    }
+}

@@ -108,20 +108,3 @@ impl<'a> Guard<'a> {
         Ok(())
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_local_server_is_recognized_at_each_of_its_addresses() {
-        let addresses = vec!["127.0.0.1:5433".parse().unwrap()];
-        let server = Protected { server: UserServer::Store(&POSTGRES), addresses };
-        for address in ["127.0.0.1:5433", "127.0.1.1:5433", "[::1]:5433", "[::ffff:7f00:1]:5433"] {
-            assert!(server.is_reached_by(&Peer::Tcp(address.parse().unwrap())), "{address}");
-        }
-        assert!(server.is_reached_by(&Peer::Unix("/run/postgresql/.s.PGSQL.5433".into())));
-        assert!(!server.is_reached_by(&Peer::Unix("/run/postgresql/.s.PGSQL.5432".into())));
-        assert!(!server.is_reached_by(&Peer::Tcp("127.0.0.1:5432".parse().unwrap())));
-    }
-}

@@ -132,3 +132,25 @@ pub fn survey(
     }
     files
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_label_has_no_generated_parts() {
+        for (path, expected) in [
+            ("/data/shop.sqlite3-wal", "/data/shop.sqlite3"),
+            ("/data/2027/part-a81f.json", "/data/*/part-*.json"),
+        ] {
+            assert_eq!(label(Path::new(path), &[]), expected);
+        }
+    }
+
+    #[test]
+    fn binary_integers_count_as_tokens_only_if_there_are_several() {
+        let encode = |input| u32::try_from(token_number(input)).unwrap().to_be_bytes();
+        assert!(has_integer_tokens(&Vec::from_iter((0..MIN_INTEGERS).flat_map(encode))));
+        assert!(!has_integer_tokens(&encode(0).repeat(MIN_INTEGERS)));
+    }
+}

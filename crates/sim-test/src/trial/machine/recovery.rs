@@ -51,7 +51,8 @@ mod tests {
     fn the_time_to_find_an_added_partition_counts() {
         let mut app = Builder::new();
         let partition = app.inputs(4).history.inputs[0].partition.clone();
-        app.history.added_partitions.insert(partition, app.history.active);
+        let at = app.history.active;
+        app.history.added_partitions.insert(partition, at);
         let ended = app.wait(300_000).history.active;
         let time = recovery_time(&copier(), &app.handle(0..4).history, 0, ended);
         assert_eq!(time.unwrap().as_secs(), 300);

@@ -201,7 +201,7 @@ impl Broker {
     }
 
     pub fn append(&self, history: &mut History, topic: &str, inputs: Range<usize>) {
-        let log = history.logs.entry(partition(topic)).or_default();
+        let log = history.observed.logs.entry(partition(topic)).or_default();
         for input in inputs {
             history.inputs[input].records.push(Record {
                 at: self.now,
@@ -213,16 +213,16 @@ impl Broker {
             });
             log.end += 1;
             log.has_tokens = true;
-            history.active = self.now;
+            history.observed.active = self.now;
         }
     }
 
     fn produce(&mut self, history: &mut History, by: &Process) {
         let name = by.id.name();
         for input in by.batch.clone() {
-            history.inputs[input].batches.push(history.batches.len());
+            history.inputs[input].batches.push(history.observed.batches.len());
         }
-        history.batches.push(Batch {
+        history.observed.batches.push(Batch {
             at: self.now,
             by: by.id.clone(),
             to: partition("invoices"),

@@ -133,7 +133,7 @@ impl<'a> World<'a> {
         Ok(())
     }
 
-    const fn is_simulated(&self) -> bool {
+    fn is_simulated(&self) -> bool {
         self.trial.history().clock.is_simulated()
     }
 
