@@ -2,11 +2,12 @@
 
 use std::fmt::{self, Display, Formatter};
 
+use strum::IntoStaticStr;
 use serde::{Deserialize, Serialize};
 
 /// What can go wrong with an input. A claim limits each kind.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr, Deserialize, Serialize,
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr, Deserialize, Serialize,
 )]
 #[strum(serialize_all = "kebab-case")]
 pub enum Kind {

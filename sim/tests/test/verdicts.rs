@@ -58,6 +58,12 @@ fn released_replay_files_give_their_verdicts() {
 }
 
 #[test]
+fn a_released_trial_recording_keeps_its_cause() {
+let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
+expect(run(&released, &["replay", "inbox-1.trials", "--json"]), 1, "marker-in-separate-transaction");
+}
+
+#[test]
 fn errors_for_most_inputs_are_undecided_unless_they_are_waived() {
     let directory = project("throws");
     expect(test_one_kill(&directory, &[], &["throws"]), 3, "ERROR cannot store");

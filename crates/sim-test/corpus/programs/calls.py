@@ -1,0 +1,32 @@
+"""Services that call the API at API_URL. Usage: calls.py FUNCTION FORM"""
+
+import json
+import os
+from urllib.error import HTTPError
+from urllib.request import Request, urlopen
+
+from service import CASE, FORM, Order, run
+
+
+def call(method: str, path: str, order: Order) -> None:
+    request = Request(os.environ["API_URL"] + path, json.dumps(order).encode(), method=method)
+    with urlopen(request, timeout=20) as response:
+        response.read()
+
+
+def upsert(order: Order) -> None:
+    """A repeated PUT is harmless, and a repeated POST is not."""
+    call("POST" if FORM == "buggy" else "PUT", f"/orders/{order['id']}", order)
+
+
+def confirm(order: Order) -> None:
+    """The buggy form ignores the failure of a second call, which has no token."""
+    call("PUT", f"/orders/{order['id']}", order)
+    try:
+        call("POST", "/confirmations", {})
+    except HTTPError:
+        if FORM == "fixed":
+            raise
+
+
+run(globals()[CASE])
