@@ -6,6 +6,7 @@ use seedlog_catalog::text::shell_word;
 
 use crate::baseline::Baseline;
 use crate::claim::{Claim, Kind, highest_bound};
+use crate::fault_free::end_of_outputs;
 use crate::history::{Destination, DirectServer};
 use crate::verdict::is_unordered;
 
@@ -13,6 +14,9 @@ use crate::verdict::is_unordered;
 pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<String> {
     let mut all = Vec::from_iter(container(baseline));
     all.extend(logged_errors(baseline));
+    if !baseline.can_repeat && !baseline.history.is_fixed && Kind::Lost.bound(claims).is_some() {
+        all.extend(end_of_outputs(&baseline.history, baseline.count()));
+    }
     all.extend(unjudged_order(baseline, claims));
     if Kind::Changed.bound(claims).is_some() {
         let reasons = baseline.content.blind_spots().into_iter();

@@ -2,8 +2,8 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use strum::IntoStaticStr;
 use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
 
 /// What can go wrong with an input. A claim limits each kind.
 #[derive(

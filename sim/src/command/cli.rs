@@ -128,7 +128,7 @@ pub enum Command {
         after_help = "Example:\n  sim diff my.toml my.toml --seed 42 --other-set producer.acks=1"
     )]
     Diff(DiffArgs),
-    /// Replay a recorded simulation, served cluster or real node.
+    /// Replay a recorded simulation, test, served cluster or real node.
     ///
     /// A simulation recording (`sim run --record`) contains every fault and send with its time, the
     /// faults of individual messages (by link, API and occurrence), the data that failing disks

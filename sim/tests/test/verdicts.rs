@@ -59,8 +59,12 @@ fn released_replay_files_give_their_verdicts() {
 
 #[test]
 fn a_released_trial_recording_keeps_its_cause() {
-let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
-expect(run(&released, &["replay", "inbox-1.trials", "--json"]), 1, "marker-in-separate-transaction");
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
+    expect(
+        run(&released, &["replay", "inbox-1.trials", "--json"]),
+        1,
+        "marker-in-separate-transaction",
+    );
 }
 
 #[test]
@@ -74,7 +78,7 @@ fn errors_for_most_inputs_are_undecided_unless_they_are_waived() {
 fn a_failed_check_differs_from_one_that_cannot_run() {
     let directory = project("checks");
     let mode = ["appends", "{dir}/stock"];
-    let limit = "touch {dir}/stock; test $(wc -l < {dir}/stock) -le 15";
+    let limit = "touch {dir}/stock; test $(wc -l < {dir}/stock) -le 15 || ! echo no such item >&2";
     expect(test_one_kill(&directory, &["--check", limit], &mode), 1, "without faults");
     expect(test_one_kill(&directory, &["--check", "no-such-check"], &mode), 3, "no-such-check");
 }

@@ -141,6 +141,7 @@ pub fn of(
     if problem.is_none() {
         facts.extend(checks(history));
     }
+    move_sends_before_kills(history, &mut facts);
     facts.retain(|fact| time.contains(&fact.at));
     merge_restarts(history, &time, &mut facts);
     let mut counted = count_repetitions(in_order(&facts));
@@ -160,6 +161,24 @@ pub fn of(
     let end = counted.last().map_or(Instant::ZERO, |last| last.at);
     counted.extend(problem.map(|problem| result(history, problem, end)));
     counted
+}
+
+/// A send has the time at which the cluster got it, which can be after the kill that it triggered.
+fn move_sends_before_kills(history: &History, facts: &mut [Fact]) {
+    let kills = history
+        .events
+        .iter()
+        .filter(|event| event.fault().is_some_and(|fault| fault.action == Action::Kill));
+    for kill in kills {
+        let before =
+            Instant::ZERO + kill.at.since(Instant::ZERO).saturating_sub(Duration::from_nanos(1));
+        for fact in facts.iter_mut().filter(|fact| fact.kind == FactKind::Send) {
+            if fact.instance.as_ref() == Some(&kill.instance) && fact.at >= kill.at {
+                fact.at = before;
+                fact.parts.clear();
+            }
+        }
+    }
 }
 
 /// Sorts facts by time, and splits those during which another happened.

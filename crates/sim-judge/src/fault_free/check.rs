@@ -72,7 +72,15 @@ fn has_worked(history: &History) -> bool {
 /// because `test`, `grep` and `diff` use higher codes for their own errors.
 fn violated<'a>(run: &'a Finished, runs: &[Finished]) -> Option<&'a Check> {
     let history = &run.history;
-    let check = failed(run, runs).filter(|check| !check.may_be_broken())?;
+    let check = failed(run, runs)?;
+    // A script that has passed on real data has no mistake, whatever it prints now.
+    let has_run_before =
+        at_rest(run).any(|earlier| earlier.failure.is_none() && earlier.inputs < check.inputs);
+    if check.is_unavailable()
+        || (check.may_be_broken() && !(has_run_before && check.exit_code == Some(1)))
+    {
+        return None;
+    }
     let is_working = has_passed(runs) || (check.exit_code == Some(1) && has_worked(history));
     (is_working && (0..check.inputs).all(|input| is_finished(history, input))).then_some(check)
 }

@@ -5,12 +5,12 @@
 mod check;
 mod unprocessed;
 
-pub use self::check::{expects_fixed_inputs, unexplained_check};
-pub use self::unprocessed::random_loss;
+pub use self::check::expects_fixed_inputs;
+pub use self::unprocessed::{end_of_outputs, random_loss};
 use crate::baseline::Baseline;
 use crate::diagnosis::Diagnosis;
 use crate::history::Control;
-use crate::rules::Rule;
+use crate::rules::names::may_have_state;
 use crate::scope::Scope;
 use crate::trial::{End, Finished};
 use crate::verdict::{Violation, judge};
@@ -43,7 +43,18 @@ pub fn find<'a>(runs: &'a [Finished], scope: &Scope) -> Option<Failure<'a>> {
 /// Returns whether a run may have read what another wrote, so that the test has caused its failure.
 fn share_files(runs: &[Finished], scope: &Scope) -> bool {
     let mut files = runs.iter().flat_map(|run| &run.observations.files);
-    !scope.has_reset && files.any(|file| !Rule::LogFile.matches(&file.to_string_lossy()))
+    !scope.has_reset && files.any(|file| may_have_state(&file.to_string_lossy()))
+}
+
+/// Describes a failure that proves no violation, and so leaves the test undecided.
+pub fn unexplained_failure(runs: &[Finished], scope: &Scope) -> Option<String> {
+    check::unexplained_check(runs).or_else(|| {
+        let failure = unprocessed::find(runs, scope).filter(|_| share_files(runs, scope))?;
+        Some(format!(
+            "{}; the runs have shared a file, so keep it in {{dir}}, or pass --reset",
+            failure.diagnosis.summary
+        ))
+    })
 }
 
 /// Describes a violation in a run that was repeated, and so is not a part of the baseline.

@@ -19,6 +19,8 @@ use crate::verdict::Violation;
 const MAX_FETCH_PAUSE: Duration = Duration::from_secs(20);
 /// A shorter wait does not show that inputs are stuck. It is the default `max.poll.interval.ms`.
 const MIN_WAIT: Duration = Duration::from_mins(5);
+/// Fewer inputs in a row without an effect may be filtered by chance.
+const MIN_DROPPED: usize = 5;
 
 fn has_effect(trace: &Trace) -> bool {
     trace.outputs().next().is_some() || !trace.rows.is_empty() || !trace.calls.is_empty()
@@ -249,4 +251,21 @@ pub fn random_loss<'a>(runs: &'a [Finished], scope: &Scope) -> Option<Failure<'a
         scope,
     )?;
     (!super::share_files(runs, scope)).then_some(Failure { diagnosis, runs: failures })
+}
+
+/// Describes a run in which repeated inputs have outputs at first, and then none any more. An
+/// application that removes duplicates would have dropped all of them.
+pub fn end_of_outputs(history: &History, count: usize) -> Option<String> {
+    let last = history.inputs.iter().rposition(has_effect).filter(|last| *last >= count)?;
+    let later = last + 1..history.inputs.len();
+    let dropped = later
+        .filter(|input| history.is_passed(*input) && has_effect(&history.inputs[input % count]))
+        .count();
+    (dropped >= MIN_DROPPED).then(|| {
+        format!(
+            "without faults, the outputs end after about {} inputs, and {dropped} later ones were \
+             committed without any; they are lost, unless the test has used up a stock or a quota",
+            last + 1
+        )
+    })
 }

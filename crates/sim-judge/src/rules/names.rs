@@ -47,6 +47,17 @@ pub(super) const MONITORING_WORDS: &[&str] = &[
     "traces",
     "zipkin",
 ];
+const PROBE_WORDS: &[&str] = &[
+    "alive",
+    "health",
+    "healthy",
+    "healthz",
+    "heartbeat",
+    "liveness",
+    "pid",
+    "readiness",
+    "ready",
+];
 pub(super) const RESULT_WORDS: &[&str] = &[
     "accepted",
     "copy",
@@ -101,6 +112,12 @@ pub(super) fn is_log_file(path: &str) -> bool {
     let is_in_logs = matches!(parts.next(), Some("log" | "logs"));
     is_in_logs
         || (name.starts_with(char::is_alphabetic) && name.split('.').any(|part| part == "log"))
+}
+
+/// Returns whether a file is neither a log nor for a health check.
+pub fn may_have_state(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    !is_log_file(path) && !has_word(name, PROBE_WORDS)
 }
 
 /// Returns whether both names are those of events, as `payment-failed` and `order-rejected` are.

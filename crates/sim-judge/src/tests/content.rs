@@ -42,6 +42,7 @@ fn only_stable_fields_are_compared() {
     assert_eq!(baseline.content.uncompared(), ["id in invoices".into()].into());
     assert_eq!(judged(&baseline, &run(3, 1)).count(Kind::Changed), 0);
     assert_eq!(judged(&baseline, &run(3, 2)).count(Kind::Changed), 7);
+    assert!(!judged(&baseline, &run(3, 2)).has_wrong_state());
     assert!(baseline.content.blind_spots().is_empty());
     baseline.content.ignored = vec!["count".into()];
     assert_eq!(judged(&baseline, &run(3, 2)).count(Kind::Changed), 0);
@@ -54,6 +55,7 @@ fn the_last_value_of_each_key_is_compared_once_the_application_is_idle() {
     let changed = |all: &[&str]| judged(&baseline, &totals(all)).count(Kind::Changed);
     assert_eq!(changed(&["key=b value=1", "key=a value=2"]), 0);
     assert_eq!(changed(&["key=a value=3", "key=c value=1"]), 3);
+    assert!(judged(&baseline, &totals(&["key=a value=3"])).has_wrong_state());
     let early = judge(&baseline, &totals(&["key=a value=1"]), 0, 0);
     assert!(early.is_open() && early.changes.is_empty());
 }

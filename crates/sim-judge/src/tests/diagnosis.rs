@@ -416,9 +416,10 @@ fn each_cause_needs_its_evidence() {
         }
     }
     let in_corpus = [IdleMember, PendingEntryNotClaimed];
-for cause in Cause::OF_APPLICATIONS.iter().chain(Cause::OF_CALLS).chain(Cause::OF_PRODUCTION) {
-        assert!( in_corpus.contains(cause) ||
-            tables.iter().any(|(_, rows)| rows.iter().any(|it| it.cause == *cause)),
+    for cause in Cause::OF_APPLICATIONS.iter().chain(Cause::OF_CALLS).chain(Cause::OF_PRODUCTION) {
+        assert!(
+            in_corpus.contains(cause)
+                || tables.iter().any(|(_, rows)| rows.iter().any(|it| it.cause == *cause)),
             "{cause:?}"
         );
     }

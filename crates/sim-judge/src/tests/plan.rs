@@ -393,3 +393,9 @@ fn a_call_that_only_a_recovery_makes_gets_its_faults_once() {
     assert_eq!(operations(&cases[0].faults), ["POST /charges", "GET /charges"]);
     assert_eq!(plan.add_recovery(&recovery), []);
 }
+
+#[test]
+fn only_a_process_with_commits_counts_as_committing() {
+    assert!(copier().commits("app"));
+    assert!(!copier().commits("other") && !producer().commits("app"));
+}

@@ -1,7 +1,8 @@
-"""Services whose bug is in the consumer loop. Usage: loops.py FUNCTION buggy|fixed"""
+"""Services whose bug is in the consumer loop. Usage: loops.py FUNCTION FORM"""
 
 import json
 import threading
+from pathlib import Path
 
 from service import CASE, FORM, invoice, poll, producer, send, subscribe
 
@@ -44,6 +45,17 @@ def idle_member() -> None:
     while True:
         for order in poll(consumer, 1):
             send("invoices", invoice(order))
+            consumer.commit(asynchronous=False)
+
+
+def shared_file() -> None:
+    """Drops one partition, and writes the file FORM outside its trial."""
+    Path(FORM).write_text("1")
+    consumer = subscribe()
+    while True:
+        if (message := consumer.poll(1)) and not message.error():
+            if message.partition() == 0:
+                send("invoices", invoice(json.loads(message.value() or "")))
             consumer.commit(asynchronous=False)
 
 

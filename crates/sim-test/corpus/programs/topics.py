@@ -1,5 +1,6 @@
 """Services that write topics and files. Usage: topics.py FUNCTION FORM"""
 
+import itertools
 import logging
 import os
 import sqlite3
@@ -11,6 +12,7 @@ from service import CASE, FORM, Order, invoice, run, send, try_send
 
 DIRECTORY = Path(os.environ["SEEDLOG_DIR"])
 log = logging.getLogger("shop")
+handled = itertools.count()
 
 
 def note_failure(order: Order) -> None:
@@ -35,6 +37,16 @@ def throw(order: Order) -> None:
 def drop_some(order: Order) -> None:
     """Loses one order in eight, at random."""
     if os.urandom(1)[0] % 8:
+        send("invoices", invoice(order))
+
+
+def throw_in_file(order: Order) -> None:
+    side_log(order)
+    log.error("the handler failed")
+
+
+def stop_writing(order: Order) -> None:
+    if next(handled) < 15:
         send("invoices", invoice(order))
 
 

@@ -7,11 +7,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use seedlog_clock::Clock;
-use seedlog_sim_judge::tokens::may_have_token;
 
-use super::lock;
+use super::{InputErrors, lock};
 use crate::history::ErrorCounts;
-use crate::obstacle::{count_error, reports_error};
+use crate::obstacle::count_error;
 use crate::secrets::{Redacted, Secrets};
 
 /// A log keeps its start, which shows the configuration, and its end, which shows the failure.
@@ -40,8 +39,7 @@ struct Lines {
     first: Vec<Line>,
     errors: ErrorCounts,
     /// The errors that may have a token, also those among the omitted lines.
-    input_errors: Vec<String>,
-    examined: u64,
+    input_errors: InputErrors,
     omitted: u64,
     last: VecDeque<Line>,
 }
@@ -91,12 +89,7 @@ impl Log {
         if lines.omitted < MAX_EXAMINED {
             count_error(&mut lines.errors, &line.text);
         }
-        if lines.examined < MAX_EXAMINED && may_have_token(&line.text) {
-            lines.examined += 1;
-            if reports_error(&line.text) {
-                lines.input_errors.push(line.text.to_string());
-            }
-        }
+        lines.input_errors.add_line(&line.text);
         if lines.first.len() < FIRST_LINES {
             lines.first.push(line);
             return;
@@ -108,7 +101,7 @@ impl Log {
         }
     }
 
-    pub fn input_errors(&self) -> Vec<String> {
+    pub fn input_errors(&self) -> InputErrors {
         lock(&self.lines).input_errors.clone()
     }
 

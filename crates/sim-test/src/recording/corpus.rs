@@ -141,7 +141,12 @@ proptest! {
         let mut passes = Vec::new();
         for (number, Case { name, recording }) in passing_cases().enumerate() {
             let search = &recording.search;
-            let trials = [&search.normal_runs[..], &search.counted].concat();
+            let mut trials = [&search.normal_runs[..], &search.counted].concat();
+            // A check with a fixed total has already failed where the inputs were repeated.
+            trials.retain(|id| {
+                let checks = &recording.trials[id].history.observed.checks;
+                checks.last().is_none_or(|check| check.failure.is_none())
+            });
             let chosen = trials[(run.index(trials.len()) + number) % trials.len()];
             let outcome = recording.judge(&|_, trial| {
                 if trial.id == chosen {

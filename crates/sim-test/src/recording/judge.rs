@@ -76,8 +76,10 @@ impl Judge<'_> {
                 Baseline::with_scope(histories, source.count, source.scope.clone()).ok();
             self.baseline.iter_mut().for_each(|baseline| source.add_servers_to(baseline));
             results.has_fixed_check = fault_free::expects_fixed_inputs(&runs);
-            results.first_failure =
-                results.first_failure.take().or_else(|| fault_free::unexplained_check(&runs));
+            results.first_failure = results
+                .first_failure
+                .take()
+                .or_else(|| fault_free::unexplained_failure(&runs, &search.scope));
         }
         Ok(())
     }

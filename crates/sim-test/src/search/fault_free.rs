@@ -94,9 +94,12 @@ impl Search<'_> {
         }
     }
 
-    /// Notes the checks that have failed without proving a violation.
-    pub(super) fn note_failed_checks(&self) {
-        if let Some(failure) = fault_free::unexplained_check(&lock(&self.monitor.normal_runs)) {
+    /// Notes the failures without faults that prove no violation.
+    pub(super) fn note_unexplained_failures(&self) {
+        let scope = self.context.test.judged_scope();
+        if let Some(failure) =
+            fault_free::unexplained_failure(&lock(&self.monitor.normal_runs), &scope)
+        {
             self.note_failure(failure);
         }
     }

@@ -428,7 +428,7 @@ fn run_phases(
         rerun_deadline: None,
         jobs: if runs_alone { Jobs::ONE } else { Jobs::new(test.spec.jobs) },
     };
-    let mut attempt = search.adapt_inputs().inspect_err(|_| search.note_failed_checks())?;
+    let mut attempt = search.adapt_inputs().inspect_err(|_| search.note_unexplained_failures())?;
     if let Some(finding) = lock(&search.monitor.finding).take() {
         attempt.results = Results {
             normal_runs: finding.evidence.clone(),

@@ -382,7 +382,7 @@ impl Search<'_> {
                 };
                 source.add_servers_to(&mut baseline);
                 results.source = Some(source);
-                self.note_failed_checks();
+                self.note_unexplained_failures();
                 self.note_replaced_runs(&baseline, &runs);
                 results.has_fixed_check = expects_fixed_inputs(&lock(&self.monitor.normal_runs));
                 if self.context.test.spec.reset.is_none() {

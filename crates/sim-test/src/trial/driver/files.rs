@@ -69,6 +69,15 @@ fn examine(file: &mut WrittenFile, bytes: &[u8], finder: &Finder) {
     }
 }
 
+/// Returns the text of a log with tokens, without control characters other than line feeds.
+pub fn read_log(path: &Path, finder: &Finder) -> Option<String> {
+    let bytes = read_parts(path).filter(|bytes| !bytes.contains(&0))?;
+    let mut file = WrittenFile::default();
+    examine(&mut file, &bytes, finder);
+    let text = file.is_log(&path.to_string_lossy()).then(|| String::from_utf8_lossy(&bytes))?;
+    Some(text.replace(|character: char| character.is_control() && character != '\n', " "))
+}
+
 /// A directory, and what stands for it in a report.
 pub struct Root<'a> {
     pub path: &'a Path,

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant as RealInstant};
 
@@ -18,7 +19,7 @@ use crate::cluster::Cluster;
 use crate::dependency::Proxies;
 use crate::history::{ErrorCounts, History, WrittenFile};
 use crate::instance::Instance;
-use crate::process::{Group, Log, Parameters, lock, port};
+use crate::process::{Group, InputErrors, Log, Parameters, lock, port};
 use crate::trial::error::Fatal;
 use crate::trial::machine::{Event, Port, Probe};
 use crate::trial::record::{Note, Observations};
@@ -271,21 +272,32 @@ impl<'a> Instances<'a> {
     /// Returns the errors that the instances have logged with the token of each input.
     pub fn input_errors(&self) -> BTreeMap<usize, Vec<String>> {
         let mut errors: BTreeMap<usize, Vec<String>> = BTreeMap::new();
-        for line in self.logs.values().flat_map(Log::input_errors) {
-            for input in BTreeSet::from_iter(self.context.inputs.finder.in_line(line.as_bytes())) {
-                errors.entry(input).or_default().push(line.clone());
-            }
+        let Context { test, inputs, .. } = *self.context;
+        for log in self.logs.values() {
+            log.input_errors().add_to(&mut errors, &inputs.finder);
+        }
+        for text in
+            self.written_paths().iter().filter_map(|path| files::read_log(path, &inputs.finder))
+        {
+            let mut found = InputErrors::default();
+            text.lines().for_each(|line| found.add_line(&test.redact(line)));
+            found.add_to(&mut errors, &inputs.finder);
         }
         errors
     }
 
-    fn written_files(&mut self) -> BTreeMap<String, WrittenFile> {
-        let Context { test, inputs, workspace, .. } = *self.context;
-        let mut paths = std::mem::take(&mut *lock(&self.gate.files));
+    fn written_paths(&self) -> BTreeSet<PathBuf> {
+        let mut paths = lock(&self.gate.files).clone();
         paths.extend(self.observations.files.iter().cloned());
         if !self.gate.is_traced {
             paths.extend(files::files_in(&self.parameters.directory));
         }
+        paths
+    }
+
+    fn written_files(&mut self) -> BTreeMap<String, WrittenFile> {
+        let Context { test, inputs, workspace, .. } = *self.context;
+        let paths = self.written_paths();
         let shared =
             paths.iter().filter(|path| !path.starts_with(&workspace.directory) && path.is_file());
         self.observations.files.extend(shared.cloned());
