@@ -18,7 +18,7 @@ fn seedlog(args: &[&str]) -> Command {
     command
 }
 
-/// Runs a command,  and returns its exit code and stderr.
+/// Runs a command, and returns its exit code and stderr.
 fn run_to_exit(command: &mut Command) -> (Option<i32>, String) {
     let (code, _, stderr) = capture(command);
     (code, stderr)

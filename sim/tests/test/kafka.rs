@@ -131,7 +131,8 @@ fn a_connection_without_the_proxy_stops_the_test_before_any_input() {
     let Some(cluster) = Cluster::start() else { return };
     let arguments = ["--", "kcat", "-b", &cluster.bootstrap, "-C", "-t", "orders"];
     let (code, output) = finish(cluster.test("kafka-bypass", &arguments));
-    assert!(code == Some(2) && output.contains("without the proxy"), "{output}");
+    let is_refused = output.contains("without the proxy, which the test refused");
+    assert!(code == Some(2) && is_refused, "{output}");
 }
 
 #[test]

@@ -140,7 +140,8 @@ fn the_report_names_another_address_that_the_application_uses() {
     let port = elsewhere.local_addr().expect("it is bound").port();
     let command = format!("bash -c 'exec 3<>/dev/tcp/127.0.0.1/{port}; sleep 60'");
     let (code, output) = finish(start(&directory("peers"), &["--budget", "5s", "--", &command]));
-    assert!(code == Some(3) && output.contains(&format!(" 127.0.0.1:{port}")), "{output}");
+    let expected = format!("to the undeclared server 127.0.0.1:{port}");
+    assert!(code == Some(3) && output.contains(&expected), "{output}");
 }
 
 #[test]
