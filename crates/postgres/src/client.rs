@@ -166,7 +166,8 @@ impl Login {
     /// Opens a connection, whose calls stop waiting when `is_interrupted` returns true.
     pub fn connect(&self, database: &str, is_interrupted: fn() -> bool) -> Result<Client, Error> {
         let stream = BufReader::new(self.address.open()?);
-        let mut client = Client { stream, timeout: RESPONSE_TIMEOUT, is_interrupted };
+        let mut client =
+            Client { stream, timeout: RESPONSE_TIMEOUT, is_interrupted, description: Vec::new() };
         let parameters = [
             ("user", self.user.as_str()),
             ("database", database),
@@ -225,6 +226,8 @@ pub struct Client {
     /// How long to wait for each message.
     pub timeout: Duration,
     pub is_interrupted: fn() -> bool,
+    /// The body of the last RowDescription message.
+    pub description: Vec<u8>,
 }
 
 impl Client {
@@ -265,6 +268,7 @@ impl Client {
             let message = self.receive().map_err(|error| failure.take().unwrap_or(error))?;
             match message.tag {
                 b'D' => rows.push(Row::parse(&message.body).ok_or(Error::Malformed)?),
+                b'T' => self.description = message.body,
                 b'C' => results.push(std::mem::take(&mut rows)),
                 b'E' => failure = Some(Error::parse(&message.body)),
                 b'Z' => return failure.map_or(Ok(results), Err),

@@ -12,6 +12,7 @@ use crate::client::{Address, Client, Error, Row};
 use crate::error::ServerError;
 use crate::reader::{Baseline, Reader, Table};
 use crate::run::{Run, drop_database};
+use crate::session::{Session, SqlSession};
 use crate::snapshot::TrialServer;
 use crate::wal_writer::PausedWalWriter;
 
@@ -175,6 +176,11 @@ impl Database {
         self.server.as_mut().ok_or(io::ErrorKind::Unsupported)?.restart()?;
         self.availability.end_recovery();
         Ok(())
+    }
+
+    /// Returns a session for the statements of a test file. It connects when it is first used.
+    pub fn session(&self) -> Box<dyn SqlSession> {
+        Box::new(Session::new(self.run.clone(), self.name.clone(), self.availability.clone()))
     }
 
     /// Returns the name, which needs no quoting in SQL or in a URL.

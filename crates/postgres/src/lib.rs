@@ -13,6 +13,8 @@
 //! `objects` in its catalog. `script` does that for the file, and `original` notices writes to the
 //! user's own database.
 //!
+//! A `session` runs the statements of a test file.
+//!
 //! All calls block. An error is one line for the user, and contains no password.
 //!
 //! This crate is internal. Use the `sim` command.
@@ -36,6 +38,7 @@ mod run;
 mod scope;
 mod script;
 mod server;
+mod session;
 mod snapshot;
 pub mod sql;
 #[cfg(test)]
@@ -53,6 +56,7 @@ pub use original::NewRows;
 pub use reader::Table;
 pub use scope::{Refusal, Scope};
 pub use server::Server;
+pub use session::{QueryError, ResultColumn, ResultSet, SqlSession, ValueKind};
 
 /// Starts the name of each database that a test creates.
 const PREFIX: &str = "seedlog_test_";

@@ -13,6 +13,7 @@ use crate::content::Content;
 use crate::history::{CommitIndex, Destination, History, Name, Trace};
 use crate::inventory::Inventory;
 use crate::model::{Model, Role, TopicRole};
+use crate::outcome::Competition;
 use crate::scope::Scope;
 
 /// A commit that comes later than this after its fetch may come from a timer.
@@ -99,7 +100,8 @@ impl Timing {
             startup: first.written.since(started),
             gap: longest_gap(history),
             commit_delay,
-            per_input: finished.since(first.written) / u32::try_from(count).unwrap_or(u32::MAX),
+            per_input: finished.since(first.written).saturating_sub(history.steps.wait)
+                / u32::try_from(count).unwrap_or(u32::MAX),
         }
     }
 
@@ -177,11 +179,23 @@ struct NormalRuns<'a> {
     /// The number of inputs in one pass.
     count: usize,
     judged: &'a BTreeSet<Destination>,
+    scope: &'a Scope,
+    competition: &'a Competition,
 }
 
 impl<'a> NormalRuns<'a> {
     fn output_counts(&self, trace: &Trace) -> Vec<usize> {
         self.judged.iter().map(|destination| trace.arrivals(destination).len()).collect()
+    }
+
+    /// Returns whether two inputs differ only where both can be right.
+    fn are_equivalent(&self, runs: [&History; 2], inputs: [usize; 2]) -> bool {
+        self.judged.iter().all(|destination| {
+            let [one, other] =
+                [0, 1].map(|side| runs[side].inputs[inputs[side]].arrivals(destination).len());
+            one == other
+                || self.competition.allows_difference(self.scope, runs, inputs, destination)
+        })
     }
 
     fn is_dropped(&self, trace: &Trace) -> bool {
@@ -191,7 +205,7 @@ impl<'a> NormalRuns<'a> {
     /// Returns a delivered copy of an input that a run has dropped. An accepted input that has an
     /// output in any run or pass must always have it.
     fn replacement(&self, run: &History, input: usize) -> Option<&'a Trace> {
-        if !self.is_dropped(&run.inputs[input]) {
+        if !self.is_dropped(&run.inputs[input]) || self.competition.shares(input).next().is_some() {
             return None;
         }
         let mut copies =
@@ -232,7 +246,8 @@ impl<'a> NormalRuns<'a> {
             let old = self.output_counts(&first[number % self.count]);
             let new = self.output_counts(trace);
             let may_be_buffered = buffers && later.len() - number <= self.count;
-            old == new || (may_be_buffered && old.iter().zip(&new).all(|(old, new)| new <= old))
+            self.are_equivalent([run; 2], [number % self.count, number + self.count])
+                || (may_be_buffered && old.iter().zip(&new).all(|(old, new)| new <= old))
         })
     }
 }
@@ -246,12 +261,19 @@ impl Baseline {
         let model = Model::new(runs, count, &scope);
         let judged = model.outputs(runs, &scope);
         let steps = model.topics_with(TopicRole::Step).collect();
-        let normal = NormalRuns { runs, count, judged: &judged };
+        let normal = NormalRuns {
+            runs,
+            count,
+            judged: &judged,
+            scope: &scope,
+            competition: &model.competition,
+        };
         let [one, other] = runs.map(|run| normal.first_pass(run));
-        let differing = one
-            .iter()
-            .zip(&other)
-            .filter(|(one, other)| normal.output_counts(one) != normal.output_counts(other))
+        let differing = (0..count)
+            .filter(|&input| {
+                normal.output_counts(one[input]) != normal.output_counts(other[input])
+                    && !normal.are_equivalent(runs, [input; 2])
+            })
             .count();
         if differing > 0 {
             return Err(Unrepeatable::Differs(differing));
@@ -268,6 +290,7 @@ impl Baseline {
         let groups: [BTreeSet<Name>; 2] =
             runs.map(|run| run.offsets.keys().map(|reader| reader.group.clone()).collect());
         let mut history = runs[1].clone();
+        history.evaluations.seen.extend(&runs[0].evaluations.seen);
         history.registry_requests = runs[0].registry_requests.min(runs[1].registry_requests);
         Ok(Baseline {
             content: Content::new(runs, count, &judged, &model),
@@ -302,6 +325,13 @@ impl Baseline {
         self.model.table(table)
     }
 
+    /// Returns the tables in which several inputs may write to one row.
+    pub fn tables_with_order(&self) -> impl Iterator<Item = &Name> {
+        let of_entities =
+            self.model.tables_with(Role::Sink).chain(self.model.tables_with(Role::Emptied));
+        self.model.latest.keys().chain(of_entities.filter(|_| self.history.steps.exist()))
+    }
+
     /// Returns the number of outputs of one pass in a destination.
     pub fn total(&self, destination: &Destination) -> usize {
         self.expected
@@ -322,6 +352,7 @@ impl Baseline {
     /// Returns whether an input has an output that the claims are about.
     pub fn has_output(&self, input: usize) -> bool {
         self.expected(input).keys().any(|destination| self.judged.contains(destination))
+            || self.model.latest.values().any(|rows| rows.row_of(input).is_some())
     }
 
     /// Returns whether no output has a token, so that only totals or a check are judged.
@@ -357,7 +388,11 @@ fn expected_outputs(
     model: &Model,
 ) -> Vec<BTreeMap<Destination, Outputs>> {
     let mut expected: Vec<_> = first_pass.iter().copied().map(outputs_of).collect();
-    for name in model.tables_with(Role::Transient) {
+    for name in model
+        .tables_with(Role::Transient)
+        .chain(model.tables_with(Role::Prepared))
+        .chain(model.latest.keys())
+    {
         let table = Destination::Table(name.clone());
         expected.iter_mut().for_each(|outputs| _ = outputs.remove(&table));
     }

@@ -5,15 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_catalog::text::shell_word;
 
 use crate::baseline::Baseline;
+use crate::call::CallError;
 use crate::claim::{Claim, Kind, highest_bound};
 use crate::fault_free::end_of_outputs;
-use crate::history::{Destination, DirectServer};
-use crate::verdict::is_unordered;
+use crate::history::{Destination, DirectServer, StepResult};
+use crate::outcome::destinations_of;
+use crate::verdict::{is_unordered, writes_by_row};
 
 /// Returns why the claims cannot be judged in full for this application.
 pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<String> {
     let mut all = Vec::from_iter(container(baseline));
     all.extend(logged_errors(baseline));
+    all.extend(unused_rules(baseline));
     if !baseline.can_repeat && !baseline.history.is_fixed && Kind::Lost.bound(claims).is_some() {
         all.extend(end_of_outputs(&baseline.history, baseline.count()));
     }
@@ -44,8 +47,15 @@ pub fn unjudged_order(baseline: &Baseline, claims: &[Claim]) -> Option<String> {
         }
     }
     let keys: BTreeSet<_> = baseline.history.inputs.iter().map(|trace| &trace.key).collect();
-    let reason = if topics.is_empty() {
-        "no output topic has tokens, and any other output has no order".to_owned()
+    let mut rows = baseline
+        .tables_with_order()
+        .flat_map(|table| writes_by_row(baseline, &baseline.history, table, 0));
+    let reason = if topics.is_empty()
+        && rows.any(|writes| writes.iter().any(|write| write.rank != writes[0].rank))
+    {
+        return None;
+    } else if topics.is_empty() {
+        "no output topic has tokens, and no row is overwritten by later inputs".to_owned()
     } else if keys.iter().all(|key| key.is_none()) {
         "the inputs have no key, so they have no order; set --key".to_owned()
     } else {
@@ -104,4 +114,40 @@ fn constant_part(line: &str) -> &str {
         .map(|part| part.trim_matches(|character: char| !character.is_alphabetic()))
         .max_by_key(|part| part.len())
         .unwrap_or(line)
+}
+
+/// Describes the parts of a test file that have no effect without faults.
+fn unused_rules(baseline: &Baseline) -> Vec<String> {
+    let Baseline { history, scope, .. } = baseline;
+    let mut all = Vec::new();
+    if let Some(event) = history.steps.first_event(StepResult::Failed) {
+        all.push(format!("without faults, {}", event.text));
+    }
+    for (group, names) in scope.one_of.iter().enumerate() {
+        if !history
+            .inputs
+            .iter()
+            .flat_map(destinations_of)
+            .any(|output| scope.group_of(&output) == Some(group))
+        {
+            all.push(format!(
+                "no input reaches {} without faults; correct the names in one-of",
+                names.join(" or ")
+            ));
+        }
+    }
+    for status in &scope.chosen_statuses {
+        if !history
+            .calls
+            .iter()
+            .flat_map(|call| &call.failure)
+            .any(|failure| failure.error == CallError::Status(*status))
+        {
+            all.push(format!(
+                "no call got the status {status} of its route; a status is chosen by the input, so \
+                 the request must contain {{token}} or {{entity}}"
+            ));
+        }
+    }
+    all
 }

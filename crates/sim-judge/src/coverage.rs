@@ -13,12 +13,14 @@ use crate::call::TableName;
 use crate::claim::{Claim, Kind};
 use crate::diagnosis::Cause;
 use crate::fault::{Action, Class, Fault, Target};
-use crate::history::{Destination, EventKind, History, RequestKind};
+use crate::history::{Destination, Evaluations, EventKind, History, RequestKind, StepResult};
 use crate::inventory::Inventory;
 use crate::model::is_for_dead_letters;
 use crate::plan::{Case, Plan, Position, Recovery};
 use crate::trial::{End, Finished, Job, Miss, Round, State};
-use crate::verdict::{Delivery, Judgment, Problem, Reason, Violation, diversions, extra_tables};
+use crate::verdict::{
+    Delivery, Judgment, Problem, Reason, Violation, bad_rows, diversions, extra_tables,
+};
 
 /// How often a case is tried until it has its effect.
 const ESSENTIAL_ATTEMPTS: u32 = 3;
@@ -175,18 +177,19 @@ pub struct DeadEnd {
     pub example: Example,
 }
 
-/// The first unknown write that a trial has shown, with the round by whose end it was known.
-pub struct UnknownWrite {
+/// Why a trial keeps the test from holding.
+pub struct TrialDoubt {
     pub reason: String,
     pub example: Example,
 }
 
-impl UnknownWrite {
-    fn find(baseline: &Baseline, trial: &Finished) -> Option<UnknownWrite> {
+impl TrialDoubt {
+    /// Returns the first unknown write, with the round by whose end it was known.
+    fn of_unknown_write(baseline: &Baseline, trial: &Finished) -> Option<TrialDoubt> {
         (0..trial.rounds.len()).find_map(|round| {
             let end = trial.rounds.get(round + 1).map_or(trial.settled, |next| next.inputs.start);
             let reason = Inventory::of_trial(baseline, &trial.history, end).unknown().next()?;
-            Some(UnknownWrite { reason, example: Example { trial: trial.clone(), round } })
+            Some(TrialDoubt { reason, example: Example { trial: trial.clone(), round } })
         })
     }
 }
@@ -219,10 +222,14 @@ pub struct Coverage {
     pub diverted_to: BTreeSet<String>,
     /// The writes that only trials with faults have shown.
     pub inventory: Inventory,
-    pub unknown_write: Option<UnknownWrite>,
+    pub unknown_write: Option<TrialDoubt>,
     pub dead_end: Option<DeadEnd>,
     /// The first trial whose check failed at rest without proving a violation.
     pub failed_check: Option<Example>,
+    /// The sum of the commits, and all `sometimes` invariants that had a row.
+    pub evaluations: Evaluations,
+    /// The first trial in which an invariant or a step had no result.
+    pub unfinished_rule: Option<TrialDoubt>,
     pub inputs: u64,
     pub not_judged: BTreeMap<Reason, u64>,
     /// The processes that have resumed at an offset that they did not look up.
@@ -249,8 +256,12 @@ pub fn round_of(trial: &Finished, judgment: &Judgment, violation: Violation) -> 
             let aborted = all.filter(|problem| trial.history.is_aborted(problem.input));
             aborted.map(|problem| problem.at).min()
         }
+        Violation::Claim(Kind::Duplicated) if let Some(input) = judgment.forbidden.first() => {
+            Some(trial.history.inputs[*input].written)
+        }
         Violation::Claim(kind) => judgment.of(kind).map(|problem| problem.at).min(),
         Violation::Check => None,
+        Violation::Invariant(_) => bad_rows(&trial.history, trial.settled).map(|rows| rows.at),
     };
     round_at(&trial.rounds, at.unwrap_or(Instant::FAR))
 }
@@ -378,6 +389,7 @@ impl Coverage {
         judgment: &Judgment,
     ) {
         self.count(trial, judgment);
+        self.add_evaluations(baseline, trial, judgment);
         let has_unexplained_check = trial.end == End::Settled
             && trial.history.check_failure().is_some()
             && judgment.violations(claims).is_empty();
@@ -387,7 +399,7 @@ impl Coverage {
         }
         self.inventory.merge(Inventory::of_trial(baseline, &trial.history, trial.settled));
         if self.unknown_write.is_none() && self.inventory.unknown().next().is_some() {
-            self.unknown_write = UnknownWrite::find(baseline, trial);
+            self.unknown_write = TrialDoubt::of_unknown_write(baseline, trial);
         }
         for (input, _) in judgment
             .results
@@ -453,6 +465,30 @@ impl Coverage {
         }
         self.adapt_plan(baseline, trial);
         self.add_recoveries(baseline, trial);
+    }
+
+    fn add_evaluations(&mut self, baseline: &Baseline, trial: &Finished, judgment: &Judgment) {
+        let history = &trial.history;
+        self.evaluations.commits += history.evaluations.commits;
+        self.evaluations.checked_commits += history.evaluations.checked_commits;
+        self.evaluations.seen.extend(&history.evaluations.seen);
+        let is_open =
+            judgment.violated_invariant.is_none() && !matches!(trial.end, End::Aborted(_));
+        let open = history.rest_failure().filter(|_| is_open).and_then(|rows| {
+            let name = &baseline.scope.invariants.get(rows.invariant)?.name;
+            Some(format!(
+                "the invariant {name:?} had rows, but the application did not finish its inputs"
+            ))
+        });
+        let step =
+            history.steps.first_event(StepResult::Impossible).map(|event| event.text.clone());
+        if let Some(reason) = history.evaluations.error.clone().or(step).or(open)
+            && self.unfinished_rule.is_none()
+        {
+            let example =
+                Example { trial: trial.clone(), round: trial.rounds.len().saturating_sub(1) };
+            self.unfinished_rule = Some(TrialDoubt { reason, example });
+        }
     }
 
     fn add_recoveries(&mut self, baseline: &Baseline, trial: &Finished) {

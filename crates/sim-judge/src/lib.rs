@@ -8,6 +8,8 @@
 //! - **The expectation.** Two runs without faults give the [`baseline`], whose [`model`] gives
 //!   each topic, table and field a role by one of the [`rules`]. [`fault_free`] finds the
 //!   violations in those runs themselves.
+//! - **The user's rules.** Each [`invariant`] is a query, and an input may have another right
+//!   [`outcome`]. [`overwrites`] finds the rows that later inputs replace.
 //! - **The search.** The baseline determines each [`fault`] of the [`plan`], and the [`pace`] of
 //!   the inputs. [`coverage`] keeps the result of each fault.
 //! - **The result.** [`verdict`] classifies each input, [`content`] compares the fields of outputs,
@@ -34,8 +36,11 @@ pub mod fields;
 pub mod fixtures;
 pub mod history;
 pub mod instance;
+pub mod invariant;
 pub mod inventory;
 pub mod model;
+pub mod outcome;
+pub mod overwrites;
 pub mod pace;
 pub mod plan;
 pub mod rules;

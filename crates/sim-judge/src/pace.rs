@@ -80,6 +80,7 @@ pub fn keeps_input_idle(baseline: &Baseline, fault: &Fault) -> bool {
         && history.inputs[0].submission.is_none()
         && baseline.can_repeat
         && !baseline.buffers
+        && !history.steps.exist()
         && baseline.commits(&fault.process)
 }
 

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::call::TableName;
 use crate::claim::{Claim, Kind};
 use crate::history::{Destination, Name};
+use crate::invariant::{Condition, Invariant};
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Scope {
@@ -22,6 +23,14 @@ pub struct Scope {
     pub has_reset: bool,
     /// A command of the application that starts a container, such as `docker run`.
     pub container_command: Option<String>,
+    #[serde(default)]
+    pub invariants: Vec<Invariant>,
+    /// The groups of outputs of which an input must have exactly one.
+    #[serde(default)]
+    pub one_of: Vec<Vec<String>>,
+    /// The error statuses that the stubs give to some inputs.
+    #[serde(default)]
+    pub chosen_statuses: BTreeSet<u16>,
 }
 
 /// The values of the `--ignore-*` options.
@@ -45,6 +54,29 @@ impl Ignored {
 impl Scope {
     pub fn claims(&self, kind: Kind) -> bool {
         kind.bound(&self.claims).is_some()
+    }
+
+    /// Returns whether any invariant can be violated.
+    pub fn has_invariants(&self) -> bool {
+        self.invariants.iter().any(|invariant| invariant.condition != Condition::Sometimes)
+    }
+
+    /// Returns the first invariant that reads a destination.
+    pub fn guard_of(&self, destination: &Destination) -> Option<&Invariant> {
+        self.invariants.iter().find(|invariant| invariant.guards(destination))
+    }
+
+    /// Returns the index of the `one-of` group that names a destination.
+    pub fn group_of(&self, destination: &Destination) -> Option<usize> {
+        self.one_of.iter().position(|names| match destination {
+            Destination::Topic(topic) => names.iter().any(|name| **name == **topic),
+            Destination::Table(table) => TableName::parse(table).is_among(names),
+            Destination::Route(route) => {
+                names.contains(&route.to_string())
+                    || names.contains(&format!("{} {route}", route.dependency))
+            }
+            Destination::Sink => false,
+        })
     }
 
     pub fn has_check(&self) -> bool {

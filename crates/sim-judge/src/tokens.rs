@@ -8,6 +8,8 @@ use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine as _};
 const PREFIX: &[u8] = b"73";
 const FIRST_TOKEN: usize = 731_900_001;
 const TOKEN_LENGTH: usize = 9;
+/// The number of an entity is this plus the number of its first input.
+const FIRST_ENTITY: usize = 641_900_001;
 pub const MAX_TOKENS: usize = 130_000;
 /// The number of tokens that begin with 7319, on which a user's scripts and data may rely.
 pub const COMMON_PREFIX_TOKENS: usize = 99_999;
@@ -25,6 +27,15 @@ pub fn token(number: usize) -> String {
 
 pub fn uuid(number: usize) -> String {
     format!("{UUID_PREFIX}{}", token_number(number))
+}
+
+/// Returns `{entity}` for the entity that begins with an input.
+pub const fn entity_number(first_input: usize) -> usize {
+    FIRST_ENTITY + first_input
+}
+
+pub fn entity_uuid(first_input: usize) -> String {
+    format!("{UUID_PREFIX}{}", entity_number(first_input))
 }
 
 /// The user's data has a number that is also a token.
@@ -98,6 +109,8 @@ pub fn is_text_field(field: &[u8]) -> bool {
 pub struct Finder {
     /// The number of tokens.
     pub capacity: usize,
+    /// Whether a write without a token belongs to the first input of the entity that it names.
+    pub has_entities: bool,
     /// Whether a template puts a digit next to its token, as `{token}{index}` does.
     has_joined_tokens: bool,
     false_matches: BTreeMap<usize, BTreeSet<FalseMatch>>,
@@ -140,13 +153,36 @@ impl Finder {
     /// Returns the distinct tokens in the values of a row or a request, in order.
     pub fn in_values<'a>(&self, values: impl IntoIterator<Item = &'a Vec<u8>>) -> Vec<usize> {
         let mut found = BTreeSet::new();
+        let mut entities = BTreeSet::new();
         for value in values {
+            entities.extend(self.entities(value));
             found.extend(self.in_field(value));
             if !is_text_field(value) {
                 found.extend(self.in_binary(value));
             }
         }
-        found.into_iter().collect()
+        Vec::from_iter(if found.is_empty() { entities } else { found })
+    }
+
+    /// Returns the first input of each entity whose number a field has.
+    pub fn entities(&self, field: &[u8]) -> Vec<usize> {
+        if !self.has_entities {
+            return Vec::new();
+        }
+        let words =
+            field.split(|byte| !byte.is_ascii_digit()).filter(|word| word.len() == TOKEN_LENGTH);
+        let mut numbers: Vec<u64> =
+            words.filter_map(|word| str::from_utf8(word).ok()?.parse().ok()).collect();
+        // The first byte of such a number is printable, and so all four can be.
+        if field.len() == 4 || !is_text_field(field) {
+            numbers.extend(binary_numbers(field));
+        }
+        self.inputs_among(numbers, FIRST_ENTITY)
+    }
+
+    fn inputs_among(&self, numbers: Vec<u64>, first: usize) -> Vec<usize> {
+        let input = |number| usize::try_from(number).ok()?.checked_sub(first);
+        numbers.into_iter().filter_map(input).filter(|input| *input < self.capacity).collect()
     }
 
     /// Returns the tokens in the Base64 parts of a text. JSON libraries write bytes that way.
@@ -159,27 +195,7 @@ impl Finder {
 
     /// Returns the tokens that binary data has as integers or as UUIDs of 16 bytes.
     pub fn in_binary(&self, field: &[u8]) -> Vec<usize> {
-        // Four bytes match by chance too often to search for them.
-        let mut numbers = Vec::from_iter(field.try_into().map(u32::from_be_bytes).map(u64::from));
-        for bytes in field.array_windows::<8>() {
-            let number = u64::from_be_bytes(*bytes);
-            numbers.extend([number, number.swap_bytes()]);
-            if number >> 36 == 0x800_0abc {
-                numbers.extend(format!("{:x}", number & 0xf_ffff_ffff).parse::<u64>());
-            }
-        }
-        for bytes in field.array_windows::<5>() {
-            if bytes.iter().position(|byte| byte & 0x80 == 0) == Some(4) {
-                let varint = bytes.iter().rfold(0, |sum, byte| sum << 7 | u64::from(byte & 0x7f));
-                numbers.push(varint);
-                // Avro doubles a positive number.
-                if varint.is_multiple_of(2) {
-                    numbers.push(varint / 2);
-                }
-            }
-        }
-        let input = |number| usize::try_from(number).ok()?.checked_sub(FIRST_TOKEN);
-        numbers.into_iter().filter_map(input).filter(|input| *input < self.capacity).collect()
+        self.inputs_among(binary_numbers(field), FIRST_TOKEN)
     }
 
     /// Finds tokens. In text, a token is a whole number. In binary data, a tag or a length next to
@@ -197,4 +213,27 @@ impl Finder {
             (!is_known).then_some(number)
         })
     }
+}
+
+fn binary_numbers(field: &[u8]) -> Vec<u64> {
+    // Four bytes match by chance too often to search for them.
+    let mut numbers = Vec::from_iter(field.try_into().map(u32::from_be_bytes).map(u64::from));
+    for bytes in field.array_windows::<8>() {
+        let number = u64::from_be_bytes(*bytes);
+        numbers.extend([number, number.swap_bytes()]);
+        if number >> 36 == 0x800_0abc {
+            numbers.extend(format!("{:x}", number & 0xf_ffff_ffff).parse::<u64>());
+        }
+    }
+    for bytes in field.array_windows::<5>() {
+        if bytes.iter().position(|byte| byte & 0x80 == 0) == Some(4) {
+            let varint = bytes.iter().rfold(0, |sum, byte| sum << 7 | u64::from(byte & 0x7f));
+            numbers.push(varint);
+            // Avro doubles a positive number.
+            if varint.is_multiple_of(2) {
+                numbers.push(varint / 2);
+            }
+        }
+    }
+    numbers
 }

@@ -2,6 +2,7 @@
 //!
 //! `spec` reads the options, and `inputs` builds the records. A `trial` connects the application to
 //! a `cluster`, a `source`, a `sink` and each `dependency`, injects faults, and records a history.
+//! It also runs the `queries` of the invariants.
 //! `search` runs the trials, and `report` words the results. `discovery` chooses the topics from a
 //! first run, and `obstacle` says why such a run has failed. A `recording` saves the trials.
 //!
@@ -19,6 +20,7 @@ mod inputs;
 mod network;
 mod obstacle;
 mod process;
+mod queries;
 mod recording;
 mod report;
 mod search;
@@ -32,7 +34,7 @@ mod trial;
 use seedlog_sim_judge::fixtures;
 use seedlog_sim_judge::{
     baseline, blind_spots, call, claim, clock, coverage, diagnosis, event, expiry, fault,
-    fault_free, history, instance, inventory, model, pace, plan, rules, scope, verdict,
+    fault_free, history, instance, invariant, inventory, model, pace, plan, rules, scope, verdict,
 };
 
 pub use clock::ClockKind;

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use seedlog_stores::{StoreError, StoreErrorKind};
 
-use crate::inputs::Inputs;
+use crate::inputs::{Finder, Inputs};
 use crate::process::{
     COMMAND_TIMEOUT, Group, Parameters, ProcessError, Script, describe, replace_file,
 };
@@ -59,8 +59,7 @@ impl Sink<'_> {
             }
             return Ok(None);
         };
-        let lines = stdout.split(|byte| *byte == b'\n');
-        let rows = lines.flat_map(|line| self.inputs.finder.in_line(line)).collect();
+        let rows = tokens_in(&stdout, &self.inputs.finder);
         let mut snapshot = Snapshot { rows, exit_code: status.code(), ..Snapshot::default() };
         if !status.success() {
             let printed = String::from_utf8_lossy(&stdout);
@@ -74,5 +73,20 @@ impl Sink<'_> {
         }
         self.running = None;
         Ok(Some(snapshot))
+    }
+}
+
+fn tokens_in(stdout: &[u8], finder: &Finder) -> Vec<usize> {
+    stdout.split(|byte| *byte == b'\n').flat_map(|line| finder.in_line(line)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_occurrence_of_a_token_counts() {
+        let output = b"[731900001, 731900002, 731900001]\n731900002";
+        assert_eq!(tokens_in(output, &Finder::new(2)), [0, 1, 0, 1]);
     }
 }

@@ -22,6 +22,7 @@ pub use mysql::MYSQL;
 pub use postgres::POSTGRES;
 pub use product::{ErrorCode, Idioms, Product, Site, Variable, Words};
 pub use redis::REDIS;
+pub use seedlog_postgres::{QueryError, ResultColumn, ResultSet, SqlSession, ValueKind};
 pub use seedlog_proxy::ErrorKind;
 pub use snapshot::{Column, Reader, Row, Snapshot, Table};
 pub use store::{Facts, InitialData, Placeholders, Settings, Store, TrialStore, url_encoded};

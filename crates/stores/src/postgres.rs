@@ -7,6 +7,7 @@ use seedlog_clock::Clock;
 use seedlog_postgres::{Database, Scope, Server};
 use seedlog_proxy::{Framing, ServerClock, Upstream};
 
+use crate::SqlSession;
 use crate::error::{StoreError, StoreErrorKind};
 use crate::product::{Product, Variable};
 use crate::snapshot::{Reader, Row, Snapshot, Table};
@@ -167,6 +168,10 @@ impl TrialStore for Trial {
             unlogged_tables: database.unlogged_tables().map_err(read_error)?,
             referring_tables: database.referring_tables().map_err(read_error)?,
         })
+    }
+
+    fn sql_session(&self) -> Option<Box<dyn SqlSession>> {
+        Some(self.database.session())
     }
 
     fn can_crash(&self) -> bool {

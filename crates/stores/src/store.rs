@@ -12,6 +12,7 @@ use seedlog_proxy::{Framing, ServerClock};
 
 use crate::error::{StoreError, StoreErrorKind};
 use crate::snapshot::Reader;
+use crate::{Snapshot, SqlSession};
 
 /// What each trial starts with.
 #[non_exhaustive]
@@ -91,6 +92,16 @@ pub trait TrialStore: Reader + Send {
     /// sequence its own range of IDs. With `keeps_ids_short`, only the starts of the ranges differ.
     fn prepare(&mut self, _keeps_ids_short: bool) -> Result<Facts, StoreError> {
         Ok(Facts::default())
+    }
+
+    /// Returns a connection for the test's own statements, if it is a SQL database.
+    fn sql_session(&self) -> Option<Box<dyn SqlSession>> {
+        None
+    }
+
+    /// Is like `read` for a store without SQL, but returns exactly the data that a client can see.
+    fn read_all(&mut self) -> Result<Option<Snapshot>, StoreError> {
+        self.read()
     }
 
     fn can_crash(&self) -> bool {

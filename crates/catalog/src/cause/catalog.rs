@@ -511,4 +511,34 @@ catalog! {
             fix: "resume from a position that outlasts the connection, such as that of a \
                   permanent replication slot";
     }
+    /// The causes that `sim test` reports for an unexpected order of reads, writes and commits.
+    OF_ORDERING {
+        EventBeforeCommit = "event-before-commit",
+            text: "an event is published before the transaction that it announces is committed",
+            fix: "publish after the commit, or write the event to an outbox in the same \
+                  transaction";
+        LateCommitPassed = "late-commit-passed",
+            text: "a poller moves past a row whose transaction is committed after that of a \
+                   later row",
+            fix: "mark or delete each row when it is done, instead of polling for higher IDs or \
+                  later times";
+        RetryReorders = "retry-reorders",
+            text: "a failed input is retried later, and newer inputs with its key overtake it",
+            fix: "retry in place, or send the later inputs of that key through the retry topic \
+                  too; for a row, write only if the version is newer";
+        StaleWrite = "stale-write",
+            text: "an older input overwrites what a newer one has written",
+            fix: "store the version or the offset of the input in the row, and write only if the \
+                  new one is higher";
+        CheckThenAct = "check-then-act",
+            text: "two handlers read the same data before either has committed, and both act on \
+                   what they read",
+            fix: "lock the data when reading it, or repeat the condition in the write and check \
+                  its result";
+        PartialState = "partial-state",
+            text: "the writes of one input are committed separately, so a reader can see only \
+                   some of them",
+            fix: "make these writes in one transaction; if readers may see the state between \
+                  them, use never-at-rest instead of never";
+    }
 }

@@ -126,7 +126,7 @@ impl TableShape {
             _ if !runs[1].is_fixed => false,
             Role::Sink => true,
             Role::State => choice.rule != Rule::FrameworkTable,
-            Role::Emptied | Role::Transient | Role::Lock => false,
+            Role::Emptied | Role::Transient | Role::Lock | Role::Prepared => false,
         });
         let shape = |name, role| TableShape::new(runs, name, role == Role::Sink);
         kept.filter_map(|(name, choice)| Some((name.clone(), shape(name, choice.role)?))).collect()

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::dependency::{Race, is_command, outbox_removal};
 use super::timeline::{Fact, FactKind};
 use crate::call::{Access, Call, CallError, Protocol, Replication};
-use crate::history::{History, describe_duration};
+use crate::history::{History, describe_duration, names_only_entity};
+use crate::tokens::token;
 
 fn fact(call: &Call, text: &str) -> Fact {
     // A delayed read shows the state at the time of its response.
@@ -221,6 +222,51 @@ pub fn of(history: &History, input: Option<usize>) -> Vec<Fact> {
         done += group.len();
     }
     facts
+}
+
+/// Gives each statement and each commit its own line, because several handlers may interleave.
+pub fn of_entity(calls: &[&Call]) -> Vec<Fact> {
+    let mut facts = Vec::new();
+    let mut ended = BTreeSet::new();
+    for (index, call) in calls.iter().enumerate() {
+        let subject = match call.inputs[..] {
+            [input] if !names_only_entity(&call.sent, input) => {
+                format!(" for input {}", token(input))
+            }
+            _ => String::new(),
+        };
+        if call.operation.protocol != Protocol::Store {
+            let anonymous = Call { inputs: Vec::new(), ..(*call).clone() };
+            facts.push(request(&anonymous, &calls[..index]));
+            continue;
+        }
+        let mut text = statement(call, Some("a")) + &subject;
+        if call.is_in_transaction && call.is_change() {
+            if ended.insert(call.transaction) {
+                facts.extend(end_of_transaction(call));
+            }
+        } else if let Some(reason) =
+            failure(call).filter(|_| !call.is_in_transaction || call.executed.is_none())
+        {
+            text += &format!(", and {reason}");
+        }
+        if call.has_effect() && !call.is_in_transaction {
+            text += "; it took effect";
+        }
+        // A statement may wait for a lock, and then takes effect at the time of its response.
+        facts.push(Fact { at: call.executed.unwrap_or(call.at), ..fact(call, &text) });
+    }
+    facts
+}
+
+fn end_of_transaction(call: &Call) -> Option<Fact> {
+    let at = call.committed.or(call.failure.as_ref().map(|failure| failure.at))?;
+    let text = match (failure(call), call.committed) {
+        (Some(reason), Some(_)) => format!("{reason}; its transaction was committed"),
+        (Some(reason), None) => format!("{reason}; its transaction was rolled back"),
+        (None, _) => "committed its transaction".into(),
+    };
+    Some(Fact { at, kind: FactKind::Commit, ..fact(call, &text) })
 }
 
 pub fn of_race(&Race { read, other, write }: &Race<'_>) -> Vec<Fact> {

@@ -33,7 +33,7 @@ pub struct Race<'a> {
     pub write: &'a Call,
 }
 
-fn is_same_row(read: &Call, call: &Call) -> bool {
+pub(super) fn is_same_row(read: &Call, call: &Call) -> bool {
     call.operation.has_same_object(&read.operation)
         && (read.keys.iter().all(|key| call.keys.contains(key))
             || call.keys.iter().all(|key| read.keys.contains(key)))

@@ -4,6 +4,8 @@
 //! of each cause, and `check` has those for a check without tokens. Otherwise the cause is unknown.
 //! `dropped`, `redelivery` and `blocked` have those of the causes that need no failure.
 //! `store_error`, `expiry` and `crash` have those that depend on what a store guarantees.
+//! `ordering` has those in the order of commits. `invariant` and `outcome` apply to the rules of a
+//! test file, and follow a whole `entity`.
 //! `step` finds where a pipeline lost an input, and `fix` and `idiom` word the advice.
 //! `timeline` and `calls` list the facts about one affected input.
 
@@ -15,12 +17,16 @@ mod dependency;
 mod dropped;
 mod duplicate;
 mod early_commit;
+mod entity;
 mod expiry;
 mod fix;
 mod idiom;
+mod invariant;
 mod known_issue;
 mod loss;
 mod order;
+mod ordering;
+mod outcome;
 mod producer;
 mod redelivery;
 mod replication;
@@ -47,10 +53,11 @@ use crate::claim::Kind;
 use crate::content::Change;
 use crate::expiry::Locks;
 use crate::fault::{Action, Class, Fault};
-use crate::history::{Batch, Event, EventKind, History, Name, describe_duration};
+use crate::history::{BadRows, Batch, Event, EventKind, History, Name, describe_duration};
 use crate::instance::Instance;
-use crate::verdict::{Judgment, Problem, Violation, unfinished};
+use crate::verdict::{Judgment, Problem, Violation, bad_rows, unfinished};
 use fix::Fix;
+pub(crate) use invariant::diagnose_invariant;
 pub use known_issue::KnownIssue;
 pub use software::recognize;
 pub use timeline::{Fact, FactKind};
@@ -80,6 +87,7 @@ pub struct Diagnosis {
     pub culprit: Option<Culprit>,
     pub software: Software,
     pub library: Option<String>,
+    pub bad_rows: Option<BadRows>,
 }
 
 impl Diagnosis {
@@ -105,11 +113,34 @@ impl Diagnosis {
             culprit: fix.culprit,
             software,
             library: None,
+            bad_rows: None,
         }
     }
 
+    /// Returns one whose fix does not depend on the client library.
+    fn of_explanation(
+        violation: Violation,
+        summary: String,
+        timeline: Vec<Fact>,
+        explanation: Option<&Explanation>,
+    ) -> Diagnosis {
+        let cause = explanation.map_or(Cause::Unknown, |found| found.cause);
+        let general = Diagnosis::without_faults(violation, cause, "", timeline);
+        let fix = explanation.and_then(|found| idiom::fix(cause, found.store?));
+        Diagnosis {
+            summary,
+            fix: fix.unwrap_or(general.fix),
+            explanation: explanation.map_or(general.explanation, Explanation::text),
+            ..general
+        }
+    }
+
+    /// A trial ends when it violates an invariant, so that cannot be skipped.
     pub fn is_skipped_by(&self, skipped: &[Cause]) -> bool {
-        skipped.iter().any(|cause| *cause == self.cause || Some(*cause) == self.general_cause)
+        self.bad_rows.is_none()
+            && skipped
+                .iter()
+                .any(|cause| *cause == self.cause || Some(*cause) == self.general_cause)
     }
 }
 
@@ -243,6 +274,15 @@ pub fn diagnose(
     violation: Violation,
 ) -> Diagnosis {
     let evidence = Evidence { baseline, history, judgment, locks: &Locks::of(&baseline.history) };
+    if let Violation::Invariant(_) = violation
+        && let Some(rows) = bad_rows(history, history.inputs.len())
+    {
+        return evidence.diagnose_invariant(rows);
+    } else if violation == Violation::Claim(Kind::Duplicated)
+        && let Some(diagnosis) = evidence.diagnose_forbidden_output()
+    {
+        return diagnosis;
+    }
     let ReportedProblem { problem, change, explanation } = evidence.example(violation);
     let process = explanation.as_ref().map(|explanation| explanation.instance.process());
     let signature =
@@ -265,6 +305,9 @@ pub fn diagnose(
     let hang = history.hang.as_ref().filter(|_| violation == Violation::Claim(Kind::Stuck));
     let mut timeline = match hang.zip(input) {
         Some((hang, input)) => evidence.stuck_timeline(hang, input),
+        None if let Some(facts) = problem.and_then(|problem| evidence.shared_timeline(problem)) => {
+            facts
+        }
         None => timeline::of(history, Instant::ZERO..Instant::FAR, input, problem, calls),
     };
     timeline::add_client_behavior(&mut timeline, cause);
@@ -295,7 +338,7 @@ pub fn diagnose(
         violation,
         summary: evidence.summarize(violation),
         count: match violation {
-            Violation::Check => 0,
+            Violation::Invariant(_) | Violation::Check => 0,
             Violation::Claim(kind) => judgment.count(kind),
         },
         input,
@@ -308,6 +351,7 @@ pub fn diagnose(
         culprit: fix.culprit,
         software,
         library: software::library(software, &signature),
+        bad_rows: None,
     }
 }
 
@@ -397,6 +441,7 @@ impl<'a> Evidence<'a> {
 
     fn example(&self, violation: Violation) -> ReportedProblem<'a> {
         match violation {
+            Violation::Invariant(_) => ReportedProblem::default(),
             // The number of writes says nothing if the application also had other records.
             Violation::Check if !self.history.extra_records.is_empty() => {
                 ReportedProblem::default()
@@ -420,6 +465,38 @@ impl<'a> Evidence<'a> {
         }
     }
 
+    fn software_of(&self, explanation: &Explanation) -> Software {
+        recognize(
+            &self
+                .history
+                .signatures
+                .get(explanation.instance.process())
+                .cloned()
+                .unwrap_or_default(),
+        )
+    }
+
+    fn explain_problem(&self, problem: &Problem) -> Option<Explanation> {
+        let input = problem.input;
+        if let Some(stale) = self.stale_write_for(problem) {
+            return Some(self.explain_stale_write(&stale));
+        }
+        if problem.kind == Kind::Lost
+            && let found @ Some(_) = ordering::late_commit(self.history, input)
+                .or_else(|| entity::Entity::new(self.history, [input], &[]).event_before_commit())
+        {
+            return found;
+        }
+        match problem.kind {
+            Kind::Lost | Kind::Duplicated if self.may_be_due_to_other_step(problem) => None,
+            Kind::Lost => self.explain_loss(problem).map(|found| self.with_shutdown(found, input)),
+            Kind::Duplicated => self.explain_duplicate(problem),
+            Kind::Reordered => self.explain_order(problem),
+            Kind::Stuck => self.explain_stuck(),
+            Kind::Changed => None,
+        }
+    }
+
     /// Returns the first affected input whose cause is known, or else the first. Later inputs often
     /// suffer from what happened to an earlier one.
     fn explain(&self, kind: Kind) -> ReportedProblem<'a> {
@@ -435,16 +512,7 @@ impl<'a> Evidence<'a> {
         }
         let first = problems.first().copied();
         for problem in problems.into_iter().take(self.max_examined()) {
-            let explanation = match kind {
-                Kind::Lost => {
-                    self.explain_loss(problem).map(|found| self.with_shutdown(found, problem.input))
-                }
-                Kind::Duplicated => self.explain_duplicate(problem),
-                Kind::Reordered => self.explain_order(problem),
-                Kind::Stuck => self.explain_stuck(),
-                Kind::Changed => None,
-            };
-            let Some(explanation) = explanation else { continue };
+            let Some(explanation) = self.explain_problem(problem) else { continue };
             // The first input may have been in flight while the others still waited in a queue.
             if explanation.cause == Cause::CommitBeforeAck
                 && let Some(last) = self.judgment.of(kind).last()
@@ -470,6 +538,8 @@ impl<'a> Evidence<'a> {
     fn step_fact(&self, problem: &Problem, result: &Fact) -> Option<Fact> {
         if problem.kind != Kind::Lost
             || !self.is_pipeline(problem.input)
+            || self.may_be_due_to_other_step(problem)
+            || self.stale_write_for(problem).is_some()
             || self.explain_loss_in_crash(problem.input, &problem.destination).is_some()
         {
             return None;

@@ -75,6 +75,9 @@ impl Evidence<'_> {
             return explained(Cause::KeyInSeveralPartitions, &late.by);
         }
         let overtaker = self.overtaker(input, topic)?;
+        if self.was_retried_later(input) {
+            return explained(Cause::RetryReorders, &late.by);
+        }
         let first = attempts(input).next()?;
         let early = self.written_batch(overtaker, topic)?;
         // The client had sent the later record before it knew that the earlier one had failed.

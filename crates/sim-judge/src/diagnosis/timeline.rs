@@ -145,26 +145,14 @@ pub fn of(
     facts.retain(|fact| time.contains(&fact.at));
     merge_restarts(history, &time, &mut facts);
     let mut counted = count_repetitions(in_order(&facts));
-    if counted.len() > MAX_FACTS {
-        let omitted =
-            counted.drain(MAX_FACTS / 2..=counted.len() - MAX_FACTS / 2).collect::<Vec<_>>();
-        let text = format!("({} steps omitted)", omitted.len());
-        let gap = Fact {
-            kind: FactKind::Lifecycle,
-            location: None,
-            text,
-            times: 1,
-            ..omitted[0].clone()
-        };
-        counted.insert(MAX_FACTS / 2, gap);
-    }
+    shorten(&mut counted, MAX_FACTS);
     let end = counted.last().map_or(Instant::ZERO, |last| last.at);
     counted.extend(problem.map(|problem| result(history, problem, end)));
     counted
 }
 
 /// A send has the time at which the cluster got it, which can be after the kill that it triggered.
-fn move_sends_before_kills(history: &History, facts: &mut [Fact]) {
+pub(super) fn move_sends_before_kills(history: &History, facts: &mut [Fact]) {
     let kills = history
         .events
         .iter()
@@ -182,7 +170,7 @@ fn move_sends_before_kills(history: &History, facts: &mut [Fact]) {
 }
 
 /// Sorts facts by time, and splits those during which another happened.
-fn in_order(facts: &[Fact]) -> Vec<Fact> {
+pub(super) fn in_order(facts: &[Fact]) -> Vec<Fact> {
     let mut times = Vec::from_iter(facts.iter().map(|fact| fact.at));
     times.sort_unstable();
     let mut all = Vec::new();
@@ -314,7 +302,7 @@ pub fn change(change: &Change, timeline: &[Fact]) -> Fact {
     Fact::about(at, destination, text, true)
 }
 
-fn submission(trace: &Trace, input: usize) -> Option<Fact> {
+pub(super) fn submission(trace: &Trace, input: usize) -> Option<Fact> {
     let origin = &trace.partition.topic;
     let token = token(input);
     let Some(Submission::Accepted { at, by }) = &trace.submission else {
@@ -325,7 +313,7 @@ fn submission(trace: &Trace, input: usize) -> Option<Fact> {
         Some(by) => {
             (FactKind::Commit, format!("{by} responded with success to {origin} for input {token}"))
         }
-        None => (FactKind::Write, format!("{origin} exited with code 0 for input {token}")),
+        None => (FactKind::Write, format!("{origin} succeeded for input {token}")),
     };
     let fact = Fact::about(*at, &Destination::Topic(origin.clone()), text, false);
     Some(Fact { kind, instance: by.clone(), ..fact })
@@ -346,7 +334,7 @@ fn starts_past(history: &History, input: usize) -> impl Iterator<Item = Fact> {
     })
 }
 
-fn events(history: &History, input: Option<usize>) -> Vec<Fact> {
+pub(super) fn events(history: &History, input: Option<usize>) -> Vec<Fact> {
     // The first starts need no line.
     let later = history.events.iter().skip_while(|event| {
         matches!(
@@ -519,7 +507,7 @@ fn is_reprocessed(history: &History, input: usize, batch: &Batch) -> bool {
     })
 }
 
-fn send(history: &History, input: usize, batch: &Batch) -> Fact {
+pub(super) fn send(history: &History, input: usize, batch: &Batch) -> Fact {
     let Batch { by, to, .. } = batch;
     let detail = match (batch.acks, &batch.transactional_id) {
         (_, Some(_)) => " in a transaction",
@@ -616,7 +604,7 @@ fn checks(history: &History) -> Vec<Fact> {
 }
 
 /// Says what the destination has of the input in the end.
-fn result(history: &History, problem: &Problem, at: Instant) -> Fact {
+pub(super) fn result(history: &History, problem: &Problem, at: Instant) -> Fact {
     let Problem { input, destination, .. } = problem;
     let trace = &history.inputs[*input];
     let token = token(*input);
@@ -644,4 +632,20 @@ fn result(history: &History, problem: &Problem, at: Instant) -> Fact {
         }
     };
     Fact::about(at, destination, text, true)
+}
+
+/// Leaves out the middle of a timeline with too many lines.
+pub(super) fn shorten(facts: &mut Vec<Fact>, limit: usize) {
+    if facts.len() > limit {
+        let omitted = facts.drain(limit / 2..=facts.len() - limit / 2).collect::<Vec<_>>();
+        let text = format!("({} steps omitted)", omitted.len());
+        let gap = Fact {
+            kind: FactKind::Lifecycle,
+            location: None,
+            text,
+            times: 1,
+            ..omitted[0].clone()
+        };
+        facts.insert(limit / 2, gap);
+    }
 }

@@ -10,15 +10,6 @@ use crate::rules::Rule;
 use crate::trial::{End, Finished};
 use crate::verdict::Violation;
 
-fn is_finished(history: &History, input: usize) -> bool {
-    let trace = &history.inputs[input];
-    if history.has_reader(input) {
-        history.is_passed(input)
-    } else {
-        trace.is_accepted() || !trace.fetches.is_empty()
-    }
-}
-
 /// Returns the last check of each pass after which the application was idle.
 fn at_rest(run: &Finished) -> impl Iterator<Item = &Check> {
     let history = &run.history;
@@ -57,7 +48,7 @@ fn has_passed(runs: &[Finished]) -> bool {
 }
 
 /// Returns whether the application has evidently accepted the form of the inputs.
-fn has_worked(history: &History) -> bool {
+pub(super) fn has_worked(history: &History) -> bool {
     let mut topics =
         history.inputs.iter().flat_map(Trace::outputs).map(|record| &record.partition.topic);
     let has_written = topics
@@ -82,7 +73,7 @@ fn violated<'a>(run: &'a Finished, runs: &[Finished]) -> Option<&'a Check> {
         return None;
     }
     let is_working = has_passed(runs) || (check.exit_code == Some(1) && has_worked(history));
-    (is_working && (0..check.inputs).all(|input| is_finished(history, input))).then_some(check)
+    (is_working && (0..check.inputs).all(|input| history.is_finished(input))).then_some(check)
 }
 
 /// Returns whether every run passes its check after the user's inputs, and fails it after more.

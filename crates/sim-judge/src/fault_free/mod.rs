@@ -3,6 +3,7 @@
 //! These functions get every run of one form of the inputs, also those that were repeated.
 
 mod check;
+mod invariant;
 mod unprocessed;
 
 pub use self::check::expects_fixed_inputs;
@@ -23,7 +24,9 @@ pub struct Failure<'a> {
 
 /// Returns a further run that is needed to tell whether these have a failure.
 pub fn needed_control(runs: &[Finished]) -> Option<Control> {
-    let needed = if check::fails_only_after_repetition(runs) {
+    let needed = if runs.iter().any(|run| run.history.evaluations.violation.is_some()) {
+        return None;
+    } else if check::fails_only_after_repetition(runs) {
         Control::FewerInputs
     } else if runs.iter().any(unprocessed::is_suspicious) {
         Control::OtherPartitions
@@ -35,7 +38,8 @@ pub fn needed_control(runs: &[Finished]) -> Option<Control> {
 
 /// Returns a failure that no other form of the inputs could explain.
 pub fn find<'a>(runs: &'a [Finished], scope: &Scope) -> Option<Failure<'a>> {
-    unprocessed::find(runs, scope)
+    invariant::find(runs, scope)
+        .or_else(|| unprocessed::find(runs, scope))
         .or_else(|| check::find(runs))
         .filter(|_| !share_files(runs, scope))
 }
@@ -48,7 +52,7 @@ fn share_files(runs: &[Finished], scope: &Scope) -> bool {
 
 /// Describes a failure that proves no violation, and so leaves the test undecided.
 pub fn unexplained_failure(runs: &[Finished], scope: &Scope) -> Option<String> {
-    check::unexplained_check(runs).or_else(|| {
+    check::unexplained_check(runs).or_else(|| invariant::unexplained(runs, scope)).or_else(|| {
         let failure = unprocessed::find(runs, scope).filter(|_| share_files(runs, scope))?;
         Some(format!(
             "{}; the runs have shared a file, so keep it in {{dir}}, or pass --reset",

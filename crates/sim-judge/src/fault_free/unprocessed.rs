@@ -61,7 +61,9 @@ fn tails(run: &Finished) -> Vec<Tail<'_>> {
             is_whole_partition: true,
         });
         tail.inputs.push(input);
-        if has_effect(trace) {
+        if history.inputs[history.entity_of(input)].iter().any(has_effect)
+            && (has_effect(trace) || history.is_finished(input))
+        {
             tail.inputs.clear();
             tail.is_whole_partition = false;
         }
@@ -216,7 +218,9 @@ fn dropped_inputs(run: &Finished, runs: &[Finished]) -> Vec<usize> {
     let history = &run.history;
     let dropped = (0..history.inputs.len()).filter(|input| {
         let mut same = runs.iter().filter_map(|other| other.history.inputs.get(*input));
-        !has_effect(&history.inputs[*input]) && history.is_passed(*input) && same.any(has_effect)
+        !history.inputs[history.copies_of(*input)].iter().any(has_effect)
+            && history.is_passed(*input)
+            && same.any(has_effect)
     });
     dropped.collect()
 }

@@ -72,6 +72,13 @@ pub enum Observation {
         inputs: Vec<usize>,
     },
     FirstPassEnded,
+    /// The test has sent an input that had waited for the earlier steps of its entity.
+    StepSent {
+        input: usize,
+        at: Instant,
+        key: Option<Name>,
+        partition: Partition,
+    },
 }
 
 impl Observation {
@@ -93,6 +100,7 @@ impl Observation {
             | Observation::Sent { .. }
             | Observation::LogsRead { .. }
             | Observation::SinkRead { .. }
+            | Observation::StepSent { .. }
             | Observation::FirstPassEnded => Vec::new(),
         }
     }
@@ -225,6 +233,12 @@ impl History {
         match observation {
             Observation::Input { at, key, partition } => {
                 self.inputs.push(Trace::new(at, key, partition))
+            }
+            Observation::StepSent { input, at, key, partition } => {
+                let trace = self.inputs.get_mut(input)?;
+                trace.written = at;
+                trace.key = key;
+                trace.partition = partition;
             }
             Observation::Submission { input, submission } => {
                 self.inputs.get_mut(input)?.submission = Some(submission)

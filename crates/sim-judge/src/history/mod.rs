@@ -5,6 +5,7 @@
 mod commits;
 mod connections;
 mod errors;
+mod evaluations;
 mod extra;
 mod hang;
 pub mod lineage;
@@ -12,6 +13,7 @@ mod log;
 mod observed;
 mod outputs;
 mod replication;
+mod steps;
 mod system;
 mod topics;
 
@@ -32,10 +34,12 @@ use serde::{Deserialize, Serialize};
 pub use self::commits::CommitIndex;
 pub use self::connections::{Connection, ConnectionOutcome, HostPort, RequestLine, TrialServer};
 pub use self::errors::ErrorCounts;
+pub use self::evaluations::{BadRows, Evaluations, RestCheck};
 pub use self::extra::{ExtraKind, ExtraRecord};
 pub use self::hang::{Doubt, Hang, describe_duration};
 pub use self::log::{InvalidLog, Journal, Observation, ObservationLog};
 pub use self::observed::{Control, Observed};
+pub use self::steps::{Slot, StepEvent, StepResult, Steps, names_only_entity};
 pub use self::system::{Check, DirectServer, WrittenFile};
 pub use self::topics::{TopicRequests, TopicTraffic, Turn};
 use crate::call::{Access, Call, Operation, TableName};
@@ -197,6 +201,15 @@ pub enum Submission {
         by: Instance,
         reason: String,
     },
+}
+
+impl Submission {
+    pub fn failure(&self) -> Option<&str> {
+        match self {
+            Submission::Failed(reason) | Submission::Invalid { reason, .. } => Some(reason),
+            Submission::Pending | Submission::Accepted { .. } => None,
+        }
+    }
 }
 
 /// A record without a token in an output topic, such as a new total for its key.
@@ -464,10 +477,7 @@ impl Trace {
 
     /// Returns why it was not accepted from outside Kafka.
     pub fn failure(&self) -> Option<&str> {
-        match self.submission.as_ref()? {
-            Submission::Failed(reason) | Submission::Invalid { reason, .. } => Some(reason),
-            Submission::Pending | Submission::Accepted { .. } => None,
-        }
+        self.submission.as_ref()?.failure()
     }
 
     /// Returns the records with its token in a topic, without the input itself.

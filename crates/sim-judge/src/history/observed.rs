@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Batch, Check, Client, Commit, Connection, DatabaseFacts, DirectServer, Doubt, ErrorCounts,
-    Event, ExtraRecord, Hang, Log, Logged, Name, Partition, Reader, RequestKind, ServerRole,
-    Signature, TopicTraffic, TransactionEnd, WrittenFile,
+    Evaluations, Event, ExtraRecord, Hang, Log, Logged, Name, Partition, Reader, RequestKind,
+    ServerRole, Signature, Steps, TopicTraffic, TransactionEnd, WrittenFile,
 };
 use crate::clock::{ClockKind, Schedule};
 use crate::instance::Instance;
@@ -75,6 +75,8 @@ pub struct Observed {
     pub transaction_ends: Vec<TransactionEnd>,
     pub events: Vec<Event>,
     pub checks: Vec<Check>,
+    pub evaluations: Evaluations,
+    pub steps: Steps,
     /// When each kind of request was last sent.
     pub requests: BTreeMap<RequestKind, Instant>,
     /// The committed offset of each reader in each partition, by the partition's index.

@@ -26,6 +26,8 @@ pub enum Gap {
     SharedIdempotencyKey,
     /// Other inputs reach it than without faults.
     Sampled,
+    /// The number of competing copies that reach it varies.
+    Copies,
     UnreadRetries,
     /// An input lacks an output, and has a record there that is no copy of it.
     OnlyMentioned,
@@ -52,6 +54,20 @@ pub enum Gap {
 }
 
 impl Gap {
+    /// Returns whether it only says that the test cannot tell what is right.
+    pub const fn lacks_expectation(&self) -> bool {
+        matches!(
+            self,
+            Gap::NoInput
+                | Gap::SomeWithoutInput
+                | Gap::Unrepeatable
+                | Gap::Sampled
+                | Gap::Copies
+                | Gap::OnlyAfterFault
+                | Gap::Late
+        )
+    }
+
     /// Returns the option that accepts it.
     pub fn waiver(&self, subject: &Subject) -> String {
         if let Gap::Column { name, .. } = self {
@@ -93,6 +109,9 @@ impl Gap {
             }
             Gap::SharedIdempotencyKey => "gets the same idempotency key for different inputs, so \
                 the later calls have no effect; derive the key from the field with the token"
+                .into(),
+            Gap::Copies => "gets outputs for more of the competing copies at some times than at \
+                            others; add an invariant that reads it, or name it in one-of"
                 .into(),
             Gap::Sampled => "gets only some inputs, and not the same ones in every trial".into(),
             Gap::UnreadRetries => "got inputs after a fault, and nothing read them; if the \

@@ -29,7 +29,15 @@ pub enum Method {
     /// Judged rows refer to its rows, which never change.
     ForeignKey,
     LastValues,
+    /// Each row must end with its last input.
+    LatestRows,
     Check,
+    /// The invariant with this name reads it, and nothing else judges it.
+    Invariant(String),
+    /// Copies of a step differ in it. An invariant may judge that.
+    Copies(Option<String>),
+    /// It belongs to an outcome that `one-of` accepts.
+    Alternative,
     /// It gets inputs only after a fault.
     Diversion,
     /// After a fault, it also got writes without an input, which no claim forbids.
@@ -44,6 +52,7 @@ pub enum Exemption {
     AtStart,
     Lookup,
     Inactive,
+    Prepared,
 }
 
 /// Of two results for one subject, the greater counts.
@@ -122,6 +131,18 @@ impl Status {
             Status::Judged(Method::LastValues) => {
                 "by the last values, in which a lost or duplicated input shows as a change"
             }
+            Status::Judged(Method::LatestRows) => "by the last input for each row",
+            Status::Judged(Method::Invariant(name)) => {
+                return format!("only as far as the invariant {name:?} reads it");
+            }
+            Status::Judged(Method::Copies(Some(name))) => {
+                return format!(
+                    "by tokens, and by the invariant {name:?} where competing copies differ"
+                );
+            }
+            Status::Judged(Method::Copies(None)) => "by tokens, in any order of competing copies",
+            Status::Judged(Method::Alternative) => "as a part of an outcome that one-of accepts",
+            Status::Exempt(Exemption::Prepared) => "as data that only the steps write",
             Status::Judged(Method::ForeignKey) => "by the foreign keys of judged rows",
             Status::Judged(Method::Check) => "only as far as --check reads it",
             Status::Judged(Method::Diversion) => "as a place for failed or retried inputs",

@@ -20,6 +20,8 @@ pub use self::transient::has_only_expiring_flags;
 use crate::call::TableName;
 use crate::fields::field_name;
 use crate::history::{Destination, History, Name};
+use crate::outcome::Competition;
+use crate::overwrites::LatestRows;
 use crate::rules::Rule;
 use crate::scope::Scope;
 
@@ -69,6 +71,8 @@ pub enum FieldRole {
 pub struct Model {
     pub topics: BTreeMap<TopicName, Choice<TopicRole>>,
     pub tables: Roles,
+    pub competition: Competition,
+    pub latest: BTreeMap<Name, LatestRows>,
     /// The fields of each output by their paths. `content` adds them when it has compared the runs.
     pub fields: BTreeMap<Destination, BTreeMap<String, Choice<FieldRole>>>,
 }
@@ -85,9 +89,22 @@ impl Model {
         let mut names = BTreeSet::from_iter(records.map(|record| &record.partition.topic));
         names.extend(runs[1].batches.iter().map(|batch| &batch.to.topic));
         names.extend(scope.named.iter().filter_map(Destination::topic));
-        let topics =
-            names.into_iter().map(|name| (name.clone(), topics::role_of(runs, count, scope, name)));
-        Model { topics: topics.collect(), tables: tables::of(runs[1]), fields: BTreeMap::new() }
+        let competition = Competition::new(runs, count);
+        let topics = names
+            .into_iter()
+            .map(|name| (name.clone(), topics::role_of(runs, count, scope, &competition, name)))
+            .collect();
+        let mut tables = tables::of(runs[1]);
+        let mut latest = BTreeMap::new();
+        for (name, choice) in &mut tables {
+            if choice.rule == Rule::SharedRows
+                && let Some(rows) = LatestRows::learn(runs[1], name)
+            {
+                choice.rule = Rule::LatestRows;
+                latest.insert(name.clone(), rows);
+            }
+        }
+        Model { topics, tables, competition, latest, fields: BTreeMap::new() }
     }
 
     /// Returns the role of any topic. `normal` is a run without faults.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Choice, transient};
-use crate::call::{Access, Protocol};
+use crate::call::{Access, Protocol, TableName};
 use crate::history::{Destination, History, Name, Tables};
 use crate::rules::Rule;
 
@@ -22,9 +22,20 @@ pub enum Role {
     Transient,
     /// Its rows are locks that never expire.
     Lock,
+    /// Only the test writes its rows.
+    Prepared,
 }
 
 pub type Roles = BTreeMap<Name, Choice<Role>>;
+
+fn is_only_prepared(history: &History, name: &Name, prepared: &String) -> bool {
+    TableName::parse(name).is_among(std::slice::from_ref(prepared))
+        && !history.calls_since_first_input().any(|call| {
+            let is_routine = call.operation.protocol == Protocol::Store
+                && call.operation.access == Access::Write;
+            call.has_effect() && (is_routine || call.operation.is_on_table(name))
+        })
+}
 
 fn role_of(history: &History, name: &Name) -> Choice<Role> {
     let table = Destination::Table(name.clone());
@@ -38,7 +49,9 @@ fn role_of(history: &History, name: &Name) -> Choice<Role> {
     let first_pass = history.passes.first().copied().unwrap_or(history.inputs.len());
     for (input, trace) in history.inputs.iter().enumerate().take(first_pass) {
         let mut calls = history.calls_of(input);
-        if !trace.arrivals(&table).is_empty() {
+        // A later step may put its own token into the row of its entity.
+        let entity = &history.inputs[history.entity_of(input)];
+        if entity.iter().any(|trace| !trace.arrivals(&table).is_empty()) {
             kept += 1;
         } else if trace.has_deleted_row(&table)
             || (has_deletes && calls.any(|call| call.operation.is_on_table(name)))
@@ -51,7 +64,14 @@ fn role_of(history: &History, name: &Name) -> Choice<Role> {
     // A state that is saved with DELETE and INSERT always has rows.
     let has_rows = |tables: &Tables| tables.get(name).is_some_and(|table| !table.rows.is_empty());
     let is_replaced = has_rows(&history.tables) && has_rows(&history.tables_after_first_pass);
-    if kept > vanished && !is_overwritten {
+    if history
+        .steps
+        .prepared_tables
+        .iter()
+        .any(|prepared| is_only_prepared(history, name, prepared))
+    {
+        Choice::new(Role::Prepared, Rule::PreparedRows)
+    } else if kept > vanished && !is_overwritten {
         Choice::new(Role::Sink, Rule::KeepsTokens)
     } else if history.table(name).is_none() || (vanished > 0 && has_deletes && !is_replaced) {
         Choice::new(Role::Emptied, Rule::DeletedRows)

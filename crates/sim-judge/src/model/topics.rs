@@ -5,6 +5,7 @@ use seedlog::message::Api;
 
 use super::Choice;
 use crate::history::{Destination, History};
+use crate::outcome::Competition;
 use crate::rules::Rule;
 use crate::scope::Scope;
 
@@ -71,21 +72,32 @@ pub fn internal_role(history: &History, topic: &TopicName) -> Option<Choice<Topi
     is_state(history, topic).then_some(Choice::new(TopicRole::State, Rule::StateTopic))
 }
 
-fn is_countable(runs: [&History; 2], count: usize, topic: &str) -> bool {
+fn is_countable(
+    runs: [&History; 2],
+    count: usize,
+    scope: &Scope,
+    competition: &Competition,
+    topic: &TopicName,
+) -> bool {
     let [one, other] = runs
         .map(|run| Vec::from_iter(run.inputs.iter().map(|trace| trace.outputs_in(topic).count())));
-    one[..count] == other[..count] && other.iter().any(|records| *records > 0)
+    let destination = Destination::Topic(topic.clone());
+    (0..count).all(|input| {
+        one[input] == other[input]
+            || competition.allows_difference(scope, runs, [input; 2], &destination)
+    }) && other.iter().any(|records| *records > 0)
 }
 
 pub fn role_of(
     runs: [&History; 2],
     count: usize,
     scope: &Scope,
+    competition: &Competition,
     topic: &TopicName,
 ) -> Choice<TopicRole> {
     let history = runs[1];
     let destination = Destination::Topic(topic.clone());
-    let is_countable = is_countable(runs, count, topic);
+    let is_countable = is_countable(runs, count, scope, competition, topic);
     if scope.named.contains(&destination) {
         Choice::new(TopicRole::Output, Rule::NamedOutput)
     } else if scope.waives_output(&destination) {

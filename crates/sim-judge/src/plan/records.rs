@@ -35,6 +35,8 @@ pub enum Obstacle {
     NoOffsets,
     #[error("a metadata refresh takes minutes on the real clock")]
     RealClock,
+    #[error("it would change what the steps of an entity mean")]
+    Steps,
 }
 
 impl Obstacle {
@@ -45,6 +47,14 @@ impl Obstacle {
             return Some(Obstacle::NoTopic);
         }
         match fault {
+            RecordFault::AddPartitions(_) | RecordFault::AbortedTransactions
+                if history.steps.exist() =>
+            {
+                Some(Obstacle::Steps)
+            }
+            RecordFault::BadRecords(defects) if history.steps.exist() => {
+                defects.iter().copied().all(Defect::has_valid_value).then_some(Obstacle::Steps)
+            }
             RecordFault::BadRecords(defects) => {
                 let has_totals =
                     content.is_stateful() || content.has_aggregates() || baseline.has_windows();

@@ -65,6 +65,10 @@ rules! {
         "The rows are deleted again, as in an outbox. Their loss would show in the outputs.";
     SharedRows:
         "The rows have no tokens, or later inputs overwrite them.";
+    LatestRows:
+        "Each input replaces one row, which must end with the last input for it.";
+    PreparedRows:
+        "Steps of the test write the rows, and the application only reads them.";
     LockRows:
         "The rows are written on a condition and deleted again, and nothing polls them.";
     ExpiringLock:
@@ -139,6 +143,8 @@ impl Rule {
             | Rule::KeepsTokens
             | Rule::DeletedRows
             | Rule::SharedRows
+            | Rule::LatestRows
+            | Rule::PreparedRows
             | Rule::LockRows
             | Rule::ExpiringLock
             | Rule::ExpiringMarker

@@ -1,6 +1,7 @@
 //! Finds the writes in a history, and accounts for its topics, calls and processes.
 
 mod extra;
+mod outcomes;
 mod tables;
 mod totals;
 
@@ -147,7 +148,10 @@ impl<'a> Survey<'a> {
         survey
     }
 
-    pub fn add(&mut self, subject: Subject, status: Status) {
+    pub fn add(&mut self, subject: Subject, mut status: Status) {
+        if let Subject::Output(destination) = &subject {
+            status = self.with_user_rules(destination, status);
+        }
         let is_named =
             matches!(&subject, Subject::Output(output) if self.scope.named.contains(output));
         let stays_judged = is_named && matches!(status, Status::Judged(_));
@@ -203,7 +207,9 @@ impl<'a> Survey<'a> {
                     .iter()
                     .all(|table| trace.has_deleted_row(table))
         };
-        if 2 * (0..history.inputs.len()).filter(is_normal).count() > history.inputs.len() {
+        if self.is_for_other_outcome(destination) {
+            Status::Judged(Method::Alternative)
+        } else if 2 * (0..history.inputs.len()).filter(is_normal).count() > history.inputs.len() {
             Status::Unknown(Gap::Late)
         } else if let Destination::Route(_) = destination {
             Status::Unknown(Gap::OnlyAfterFault)
@@ -263,7 +269,7 @@ impl<'a> Survey<'a> {
             }
         } else if has_others {
             Status::Unknown(if is_new { Gap::OnlyAfterFault } else { Gap::NoInput })
-        } else if has_inputs && self.is_trial {
+        } else if has_inputs && (self.is_trial || self.is_for_other_outcome(destination)) {
             self.diversion(destination)
         } else if has_inputs {
             Status::Unknown(Gap::Unrepeatable)

@@ -90,6 +90,10 @@ impl Survey<'_> {
         Some(match role {
             Some(Role::Transient) => Status::Exempt(Exemption::Transient),
             Some(Role::Emptied | Role::Lock) => self.emptied(name),
+            Some(Role::Prepared) => Status::Exempt(Exemption::Prepared),
+            Some(Role::State) if self.baseline.model.latest.contains_key(name) => {
+                self.latest_rows(name)
+            }
             Some(Role::State | Role::Sink) => self.totals(name),
             None if is_new
                 && !is_for_dead_letters(name)
@@ -107,6 +111,19 @@ impl Survey<'_> {
             None if self.changes(name).next().is_some() => Status::Unknown(Gap::Late),
             None => Status::Exempt(Exemption::AtStart),
         })
+    }
+
+    /// A row can have a total beside the latest token, which that token does not cover.
+    fn latest_rows(&self, name: &Name) -> Status {
+        let is_read = self
+            .baseline
+            .history
+            .calls_since_first_input()
+            .any(|call| call.is_read() && call.operation.is_on_table(name));
+        let status = self.totals(name);
+        let only_replaces = self.changes(name).all(|call| call.overwrites && call.has_tokens());
+        let has_no_total = status != Status::Unknown(Gap::NoInput) && !is_read && only_replaces;
+        if has_no_total { Status::Judged(Method::LatestRows) } else { status }
     }
 
     /// Returns the method for rows that belong to no input, if an option provides one.
@@ -167,7 +184,9 @@ impl Survey<'_> {
         // These depend on earlier inputs, as when the stock runs out.
         let mut without_faults = BTreeSet::new();
         for input in 0..self.settled {
-            if self.history.inputs[input].failure().is_some() {
+            if self.history.inputs[input].failure().is_some()
+                || self.history.steps.abandoned.contains(&self.history.entity_of(input).start)
+            {
                 continue;
             }
             let found = deviations(self.baseline, self.history, input, table);
@@ -175,7 +194,8 @@ impl Survey<'_> {
                 continue;
             }
             for deviation in found {
-                if !self.history.is_disturbed(input) {
+                // An entity of steps does not depend on earlier ones.
+                if !self.history.is_disturbed(input) && !self.history.steps.exist() {
                     without_faults.insert(deviation.change.path);
                 } else if !deviation.has_grown || self.scope.claims(Kind::Duplicated) {
                     after_faults.push(deviation.change);
@@ -193,8 +213,9 @@ impl Survey<'_> {
         let has_row = |input: usize| !history.inputs[input].arrivals(&table).is_empty();
         // A timer may delete the rows of the latest inputs later.
         let last_deleted = (0..self.settled).rfind(|input| !has_row(*input)).unwrap_or(0);
-        let has_leftover =
-            (0..last_deleted).any(|input| has_row(input) && history.is_disturbed(input));
+        let has_leftover = (0..last_deleted).any(|input| {
+            has_row(input) && history.entity_of(input).any(|step| history.is_disturbed(step))
+        });
         if has_leftover && !history.is_polled(name) {
             Status::Unknown(Gap::Leftover)
         } else {

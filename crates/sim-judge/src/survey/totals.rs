@@ -218,9 +218,15 @@ impl Survey<'_> {
             if self.history.is_aborted(input) {
                 return !found[input].is_empty();
             }
-            let expected = normal[input % self.baseline.count()].len();
-            let is_repeated = found[input].len() > expected && self.scope.claims(Kind::Duplicated);
-            let is_missing = found[input].len() < expected
+            if self.has_other_outcome(input) {
+                return false;
+            }
+            let copies = self.history.copies_of(input);
+            let expected: usize =
+                copies.clone().map(|copy| normal[copy % self.baseline.count()].len()).sum();
+            let actual: usize = copies.map(|copy| found[copy].len()).sum();
+            let is_repeated = actual > expected && self.scope.claims(Kind::Duplicated);
+            let is_missing = actual < expected
                 && self.history.inputs[input].failure().is_none()
                 && missing(self.baseline, self.history, input).is_empty();
             is_repeated || is_missing

@@ -9,18 +9,27 @@ use crate::fault::Class;
 use crate::history::{Destination, EventKind, History, Name, Record};
 use crate::instance::Instance;
 use crate::model::{Diversion, Role, diversion, is_for_dead_letters};
+use crate::outcome::destinations_of;
 
 impl Judge<'_> {
     /// Classifies an input that lacks an output. It is lost only if nothing else explains that.
     pub(super) fn classify_missing(&self, input: usize) -> Delivery {
         // Where the input is comes first, because that does not depend on commits or on waiting.
-        if self.is_in_dead_letter_topic(input) {
+        let entity = self.history.entity_of(input);
+        if entity.clone().any(|step| self.is_in_dead_letter_topic(step)) {
             Delivery::Diverted
-        } else if let Some(delivery) = self.classify_by_tables(input) {
+        } else if self.history.steps.open.contains(&entity.start) {
+            Delivery::NotJudged(Reason::Uncommitted)
+        } else if self.may_need_failed_step(input) {
+            Delivery::NotJudged(Reason::NotAccepted)
+        } else if let Some(delivery) = entity.clone().find_map(|step| self.classify_by_tables(step))
+        {
             delivery
         } else if self.is_rightly_rejected(input) {
             Delivery::NotJudged(Reason::NotAccepted)
-        } else if let Some(reason) = self.why_output_may_follow(input) {
+        } else if let Some(reason) =
+            self.why_output_may_follow(input).or_else(|| self.why_step_may_follow(input))
+        {
             Delivery::NotJudged(reason)
         } else if self.final_diversions(input).next().is_some() {
             // This comes last, because the reader of that topic could still have written the
@@ -29,6 +38,35 @@ impl Judge<'_> {
         } else {
             Delivery::Lost
         }
+    }
+
+    /// Returns whether another step of its entity, which has failed, may write what an input lacks.
+    fn may_need_failed_step(&self, input: usize) -> bool {
+        let Judge { baseline, history, .. } = *self;
+        let entity = history.entity_of(input);
+        let normal = &baseline.history.inputs[input % baseline.count()];
+        let mut later = history.copies_of(input).end..entity.end;
+        let failed = later.find(|step| history.inputs[*step].failure().is_some());
+        let Some(failed) = failed.filter(|_| history.steps.abandoned.contains(&entity.start))
+        else {
+            return false;
+        };
+        let sent = baseline.history.inputs[failed % baseline.count()].written;
+        let reached = destinations_of(&history.inputs[input]);
+        // A destination that the input reaches before that step is due in any case.
+        !super::missing(baseline, history, input).iter().any(|destination| {
+            let mut calls = baseline.history.calls_of(input % baseline.count());
+            !reached.contains(destination)
+                && (normal.arrivals(destination).iter().any(|at| *at < sent)
+                    || calls.any(|call| destination.is_written_by(call) && call.at < sent))
+        })
+    }
+
+    fn why_step_may_follow(&self, input: usize) -> Option<Reason> {
+        let history = self.history;
+        let others =
+            history.entity_of(input).filter(|step| *step != input && history.has_reader(*step));
+        others.filter_map(|step| self.why_output_may_follow(step)).min()
     }
 
     /// Returns the records that the application wrote for an input instead of its output.

@@ -1,6 +1,8 @@
 //! Decides what happened to each input of a history. Everything here is a pure function.
 
+mod dirty_read;
 mod exhaustion;
+mod expectation;
 mod incremental;
 mod missing_output;
 mod order;
@@ -16,11 +18,13 @@ use seedlog::ids::TopicName;
 use seedlog::time::Instant;
 use serde::{Deserialize, Serialize};
 
+pub use self::dirty_read::dirty_read;
 pub use self::exhaustion::may_be_exhausted;
+pub use self::expectation::{Expectation, both_alternatives, proposed_one_of};
 pub use self::incremental::IncrementalJudge;
 use self::incremental::Revision;
 pub use self::missing_output::is_dead_letter;
-pub use self::order::{SplitKey, is_unordered};
+pub use self::order::{SplitKey, is_unordered, stale_writes_to, writes_by_row};
 pub use self::prefix::check_omits_last_tokens;
 pub use self::rejection::wrongly_rejected_by;
 pub use self::waits::Waits;
@@ -28,7 +32,7 @@ use crate::baseline::{Baseline, outputs_of};
 use crate::call::Operation;
 use crate::claim::{Claim, Kind};
 use crate::content::{Change, Deviation, InputIn, Stability};
-use crate::history::{Check, Destination, History, Name, Record, Trace};
+use crate::history::{BadRows, Check, Destination, History, Name, Record, Trace};
 use crate::model::{Role, TopicRole, has_only_expiring_flags, is_for_dead_letters};
 use crate::tokens::COMMON_PREFIX_TOKENS;
 
@@ -82,7 +86,7 @@ impl Reason {
         match self {
             Reason::Filtered => "with no output even without faults",
             Reason::NoToken => {
-                "that only the last values of keys or the exit code of --check cover"
+                "that only invariants, the last values of keys or the exit code of --check cover"
             }
             Reason::Buffered => "that may be in the application's buffer at the end of a trial",
             Reason::OpenWindow => "that were sent to close windows, and whose window may be open",
@@ -119,6 +123,8 @@ pub struct Problem {
 /// What a trial can show to be wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub enum Violation {
+    /// The invariant with this index.
+    Invariant(usize),
     Check,
     Claim(Kind),
 }
@@ -133,6 +139,10 @@ pub struct Judgment {
     /// These are also among the problems.
     pub split_keys: Vec<SplitKey>,
     pub has_check_failed: bool,
+    pub violated_invariant: Option<usize>,
+    /// The inputs with two alternatives of `one-of`, or with an output for an aborted record of the
+    /// application. They count as duplicates, and no claim allows them.
+    pub forbidden: BTreeSet<usize>,
     /// Whether an aborted input has an output. That counts as a duplicate, and no claim allows it.
     pub has_aborted_output: bool,
     /// Whether the check failed, or totals were not compared, after an input that may have arrived
@@ -175,13 +185,17 @@ impl Judgment {
     }
 
     pub fn violations(&self, claims: &[Claim]) -> Vec<Violation> {
+        if let Some(index) = self.violated_invariant {
+            return vec![Violation::Invariant(index)];
+        }
         // A check that failed may not have printed all tokens.
         if self.has_check_failed {
             return vec![Violation::Check];
         }
         let is_violated = |kind: &Kind| {
             kind.bound(claims).is_some_and(|bound| self.count(*kind) > bound)
-                || (*kind == Kind::Duplicated && self.has_aborted_output)
+                || (*kind == Kind::Duplicated
+                    && (self.has_aborted_output || !self.forbidden.is_empty()))
         };
         Kind::ALL.into_iter().filter(is_violated).map(Violation::Claim).collect()
     }
@@ -189,7 +203,7 @@ impl Judgment {
     /// Returns whether it has a violation that a late output would remove.
     pub fn lacks_output(&self, claims: &[Claim]) -> bool {
         self.violations(claims).into_iter().any(|violation| match violation {
-            Violation::Check | Violation::Claim(Kind::Lost) => true,
+            Violation::Invariant(_) | Violation::Check | Violation::Claim(Kind::Lost) => true,
             Violation::Claim(Kind::Changed) => self.has_wrong_state(),
             Violation::Claim(Kind::Duplicated | Kind::Reordered | Kind::Stuck) => false,
         })
@@ -221,9 +235,10 @@ fn last_pass(history: &History) -> usize {
     passed.map_or(0, |check| check.inputs).min(history.inputs.len().saturating_sub(1))
 }
 
-/// Returns the same input in a run without faults.
-fn normal_input(baseline: &Baseline, input: usize) -> InputIn<'_> {
-    InputIn { history: &baseline.history, input: input % baseline.count() }
+/// Returns the rows that violate an invariant. The application has finished `settled` inputs.
+pub fn bad_rows(history: &History, settled: usize) -> Option<&BadRows> {
+    let at_rest = history.final_rest_failure().filter(|_| settled == history.inputs.len());
+    history.evaluations.violation.as_ref().or(at_rest)
 }
 
 /// Returns the columns in which the rows of an input have not ended as without faults.
@@ -233,7 +248,20 @@ pub fn deviations(
     input: usize,
     table: &Destination,
 ) -> Vec<Deviation> {
-    baseline.content.deviations(table, normal_input(baseline, input), InputIn { history, input })
+    let Some(normal) = Expectation::of(baseline, history, input).normal else { return Vec::new() };
+    // Any of the competing copies may have been the first.
+    let rows = |copy: usize| baseline.expected(copy).get(table);
+    let copies =
+        baseline.history.copies_of(normal.input).filter(|copy| rows(*copy) == rows(normal.input));
+    let all = copies.map(|copy| {
+        baseline.content.deviations(
+            table,
+            InputIn { input: copy, ..normal },
+            InputIn { history, input },
+        )
+    });
+    all.min_by_key(|found| (found.iter().any(|deviation| deviation.is_loss), found.len()))
+        .unwrap_or_default()
 }
 
 /// Returns a column that shows a missing step, if an input has all its rows in a table.
@@ -254,19 +282,27 @@ pub fn missing(baseline: &Baseline, history: &History, input: usize) -> Vec<Dest
         return Vec::new();
     }
     let found = outputs_of(&history.inputs[input]);
-    let normal = normal_input(baseline, input);
+    let Expectation { outputs, normal } = Expectation::of(baseline, history, input);
     let actual = InputIn { history, input };
     let mut missing = Vec::new();
-    for (destination, expected) in baseline.expected(input) {
+    for (destination, expected) in outputs.iter() {
         let found = found.get(destination).copied().unwrap_or_default();
         // A duplicate of one output must not hide the loss of another.
         if found.count < expected.count
             || found.distinct < expected.distinct
-            || baseline.content.has_substitute(destination, normal, actual)
-            || baseline.content.compare_occurrences(destination, normal, actual).is_lt()
+            || normal.is_some_and(|normal| {
+                baseline.content.has_substitute(destination, normal, actual)
+                    || baseline.content.compare_occurrences(destination, normal, actual).is_lt()
+            })
             || unfinished(baseline, history, input, destination).is_some()
         {
             missing.push(destination.clone());
+        }
+    }
+    for (name, rows) in baseline.model.latest.iter().filter(|_| normal.is_some()) {
+        let table = Destination::Table(name.clone());
+        if rows.is_missing(history, input, &table) {
+            missing.push(table);
         }
     }
     missing
@@ -274,17 +310,22 @@ pub fn missing(baseline: &Baseline, history: &History, input: usize) -> Vec<Dest
 
 /// Returns the destinations in which an input has too many outputs.
 pub fn excess(baseline: &Baseline, history: &History, input: usize) -> Vec<Destination> {
-    let normal = normal_input(baseline, input);
+    let Expectation { outputs, normal } = Expectation::of(baseline, history, input);
     let actual = InputIn { history, input };
     let mut excess = Vec::new();
     for (destination, found) in outputs_of(&history.inputs[input]) {
-        if let Some(expected) = baseline.expected(input).get(&destination)
+        if let Some(expected) = outputs.get(&destination)
             && (found.count > expected.count
                 || history.is_aborted(input)
                 || (found.count - found.distinct > expected.count - expected.distinct
                     && found.distinct < expected.distinct)
-                || baseline.content.has_substitute(&destination, normal, actual)
-                || baseline.content.compare_occurrences(&destination, normal, actual).is_gt())
+                || normal.is_some_and(|normal| {
+                    baseline.content.has_substitute(&destination, normal, actual)
+                        || baseline
+                            .content
+                            .compare_occurrences(&destination, normal, actual)
+                            .is_gt()
+                }))
         {
             excess.push(destination);
         }
@@ -300,9 +341,12 @@ pub fn is_sampled(baseline: &Baseline, history: &History, destination: &Destinat
         !baseline.expected(input).contains_key(destination)
             && trace.outputs_in(topic).next().is_some()
             && missing(baseline, history, input).is_empty()
+            && Expectation::of(baseline, history, input).normal.is_some()
     };
     baseline.judged.contains(destination)
         && !baseline.scope.named.contains(destination)
+        && baseline.scope.group_of(destination).is_none()
+        && !baseline.model.competition.has(destination)
         && !is_for_dead_letters(topic)
         && history.inputs.iter().enumerate().any(is_additional)
 }
@@ -331,6 +375,7 @@ impl<'a> Judge<'a> {
     ) -> Judge<'a> {
         let mut judged = baseline.judged.clone();
         judged.retain(|destination| !is_sampled(baseline, history, destination));
+        judged.extend(baseline.model.latest.keys().cloned().map(Destination::Table));
         let mut pairs = history.inputs.iter().zip(&baseline.history.inputs);
         let has_same_inputs =
             pairs.all(|(one, other)| one.failure().is_some() == other.failure().is_some());
@@ -351,6 +396,7 @@ impl<'a> Judge<'a> {
         let Judge { baseline, history, .. } = *self;
         let mut judgment = Judgment::default();
         for (input, verified) in verified.iter_mut().enumerate().skip(first) {
+            self.add_forbidden_output(input, &mut judgment);
             let revision = Some(Revision::of(history, input));
             if *verified == revision {
                 judgment.results.push(Delivery::Delivered);
@@ -360,8 +406,7 @@ impl<'a> Judge<'a> {
             judgment.results.push(delivery);
             if let Some(change) = self.change(input) {
                 judgment.add_change(change);
-            } else if delivery == Delivery::Delivered && self.judged.len() == baseline.judged.len()
-            {
+            } else if delivery == Delivery::Delivered && self.judged == baseline.judged {
                 *verified = revision;
             }
         }
@@ -370,7 +415,15 @@ impl<'a> Judge<'a> {
         }
         judgment.problems.extend(judgment.split_keys.iter().map(|split| split.problem.clone()));
         judgment.problems.extend(order::reordered(baseline, history, first));
+        judgment.problems.extend(order::reordered_rows(baseline, history, first, self.settled));
         self.compare_state(&mut judgment);
+        judgment.violated_invariant = bad_rows(history, self.settled).map(|rows| rows.invariant);
+        if history.rest_failure().is_some()
+            && judgment.violated_invariant.is_none()
+            && let Some(last) = judgment.results.last_mut()
+        {
+            *last = Delivery::NotJudged(Reason::StillRunning);
+        }
         if history.check_failure().is_some() {
             self.add_check_failure(first, &mut judgment);
         }
@@ -387,6 +440,25 @@ impl<'a> Judge<'a> {
             }));
         }
         judgment
+    }
+
+    fn add_forbidden_output(&self, input: usize, judgment: &mut Judgment) {
+        let Judge { baseline, history, .. } = *self;
+        let mut dirty = dirty_read(history, input).into_iter().flat_map(|read| read.destinations);
+        let dirty = dirty.find(|destination| {
+            self.judged.contains(destination) || baseline.steps.contains(destination)
+        });
+        if let Some(destination) =
+            dirty.or_else(|| both_alternatives(baseline, history, input).map(|[own, _]| own))
+        {
+            judgment.forbidden.insert(input);
+            judgment.problems.push(Problem {
+                kind: Kind::Duplicated,
+                input,
+                destination,
+                at: history.inputs[input].written,
+            });
+        }
     }
 
     fn add_check_failure(&self, first: usize, judgment: &mut Judgment) {
@@ -417,7 +489,12 @@ impl<'a> Judge<'a> {
         let has_same_state = input < normal.len() && self.has_same_inputs;
         let base = if has_same_state { input } else { input % baseline.count() };
         let limit = if has_same_state { Stability::Stateful } else { Stability::Constant };
-        baseline.content.of_input(base, &normal[base], input, &history.inputs[input], limit)
+        Expectation::of(baseline, history, input).normal?;
+        let copies = baseline.history.copies_of(base);
+        let changes = copies.map(|copy| {
+            baseline.content.of_input(copy, &normal[copy], input, &history.inputs[input], limit)
+        });
+        changes.collect::<Option<Vec<Change>>>()?.pop()
     }
 
     fn compare_state(&self, judgment: &mut Judgment) {
@@ -429,6 +506,14 @@ impl<'a> Judge<'a> {
         changes.retain(|change| match change.input.and_then(|input| history.inputs.get(input)) {
             Some(trace) => trace.failure().is_none() && !judgment.is_state_unknown,
             None => has_same_inputs && change.input.is_none(),
+        });
+        changes.retain(|change| {
+            change.input.is_none_or(|input| {
+                let is_interchangeable = history.copies_of(input).len() > 1
+                    || Expectation::of(baseline, history, input).normal.is_none();
+                !is_interchangeable
+                    || !deviations(baseline, history, input, &change.destination).is_empty()
+            })
         });
         if changes.is_empty() {
             return;
@@ -463,7 +548,11 @@ impl<'a> Judge<'a> {
     /// Returns why an input cannot be judged, whatever the application does with it.
     fn why_never_judged(&self, input: usize) -> Option<Reason> {
         let baseline = self.baseline;
-        if !baseline.has_output(input) {
+        if !baseline
+            .history
+            .entity_of(input % baseline.count())
+            .any(|step| baseline.has_output(step))
+        {
             Some(if baseline.is_check_only() { Reason::NoToken } else { Reason::Filtered })
         } else if baseline.has_windows() && input >= baseline.count() {
             Some(Reason::OpenWindow)
@@ -494,7 +583,9 @@ impl<'a> Judge<'a> {
         }
         let mut delivery = Delivery::Delivered;
         for destination in excess(baseline, history, input) {
-            if self.judged.contains(&destination) {
+            let is_alternative = baseline.scope.group_of(&destination).is_some()
+                && !destination.topic().is_some_and(|topic| history.is_read(topic));
+            if self.judged.contains(&destination) || is_alternative {
                 let at = trace.arrivals(&destination).into_iter().max().unwrap_or(trace.written);
                 problems.push(Problem { kind: Kind::Duplicated, input, destination, at });
                 delivery = Delivery::Duplicated;
@@ -517,6 +608,16 @@ impl<'a> Judge<'a> {
     }
 }
 
+/// Returns whether a destination is for an outcome, so that it excuses no missing output.
+fn has_own_outcomes(baseline: &Baseline, destination: &Destination) -> bool {
+    let Baseline { scope, model, .. } = baseline;
+    let is_plain_table =
+        destination.table().is_some_and(|name| crate::model::diversion(name).is_none());
+    scope.group_of(destination).is_some()
+        || model.competition.has(destination)
+        || (is_plain_table && !scope.one_of.is_empty())
+}
+
 /// Returns the tables that have an input, and do not keep it without faults.
 pub fn extra_tables<'a>(
     baseline: &'a Baseline,
@@ -526,7 +627,8 @@ pub fn extra_tables<'a>(
     let found = history.inputs[input].rows.iter().filter(|(_, rows)| !rows.seen.is_empty());
     found.filter_map(move |(destination, _)| {
         destination.table().filter(|table| match baseline.role(table) {
-            Some(Role::State | Role::Transient | Role::Lock) => false,
+            Some(Role::State | Role::Transient | Role::Lock | Role::Prepared) => false,
+            Some(Role::Sink) | None if has_own_outcomes(baseline, destination) => false,
             Some(Role::Sink) => !baseline.expected(input).contains_key(destination),
             Some(Role::Emptied) => true,
             None => {
@@ -547,6 +649,7 @@ pub fn diversions<'a>(
     let is_unexpected = |record: &&Record| {
         let topic = Destination::Topic(record.partition.topic.clone());
         !expected.contains_key(&topic)
+            && !has_own_outcomes(baseline, &topic)
             && (baseline.judged.contains(&topic) || !baseline.scope.waives_output(&topic))
     };
     // Whether the changelog of a window has a token depends on when it was flushed.

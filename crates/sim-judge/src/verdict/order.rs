@@ -1,4 +1,4 @@
-//! Judges the order of the outputs in the topics of `--output`.
+//! Judges the order of the outputs in the topics of `--output`, and of the writes to one row.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +9,7 @@ use super::Problem;
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::history::{Destination, History, Name, Partition};
+use crate::overwrites::{RowWrite, StaleWrite, assignments, stale_writes, writes_of_entity};
 
 /// An output that is in another partition than an earlier one with its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,7 +80,10 @@ pub fn reordered(baseline: &Baseline, history: &History, first: usize) -> Vec<Pr
             continue;
         }
         let mut lowest_later = BTreeMap::new();
-        for (input, trace) in history.inputs.iter().enumerate().skip(first).rev() {
+        // The steps of different entities are not sent in the order of their numbers.
+        let mut inputs = Vec::from_iter(history.inputs.iter().enumerate().skip(first));
+        inputs.sort_by_key(|(_, trace)| trace.written);
+        for (input, trace) in inputs.into_iter().rev() {
             let (Some(key), Some(record)) = (&trace.key, trace.outputs_in(topic).next()) else {
                 continue;
             };
@@ -109,4 +113,81 @@ pub fn is_unordered(baseline: &Baseline, topic: &str) -> bool {
             *partitions.entry(&trace.key).or_insert(&record.partition) != &record.partition
         })
     })
+}
+
+/// Returns the writes to each row of a table that must be in the order of their inputs.
+pub fn writes_by_row<'a>(
+    baseline: &Baseline,
+    history: &'a History,
+    table: &'a Name,
+    first: usize,
+) -> Vec<Vec<RowWrite<'a>>> {
+    let inputs = first..history.inputs.len();
+    let Some(latest) = baseline.model.latest.get(table) else {
+        let entities = inputs
+            .filter(|input| history.steps.exist() && history.entity_of(*input).start == *input);
+        return entities
+            .map(|entity| {
+                writes_of_entity(
+                    &baseline.history,
+                    entity % baseline.count(),
+                    history,
+                    entity,
+                    table,
+                )
+            })
+            .collect();
+    };
+    let mut rows: BTreeMap<_, Vec<RowWrite<'_>>> = BTreeMap::new();
+    for input in inputs {
+        let trace = &history.inputs[input];
+        if let Some(row) = latest.row_of(input)
+            && trace.key.is_some()
+            && trace.failure().is_none()
+        {
+            let writes = assignments(history, input, table).map(|call| RowWrite {
+                input,
+                rank: input,
+                call,
+            });
+            rows.entry((row, &trace.key, &trace.partition)).or_default().extend(writes);
+        }
+    }
+    rows.into_values().collect()
+}
+
+pub fn stale_writes_to<'a>(
+    baseline: &Baseline,
+    history: &'a History,
+    table: &'a Name,
+    first: usize,
+) -> Vec<StaleWrite<'a>> {
+    writes_by_row(baseline, history, table, first).into_iter().flat_map(stale_writes).collect()
+}
+
+/// Finds the inputs that have overwritten a row after a later input.
+pub fn reordered_rows(
+    baseline: &Baseline,
+    history: &History,
+    first: usize,
+    settled: usize,
+) -> Vec<Problem> {
+    let mut found = Vec::new();
+    for table in baseline.tables_with_order() {
+        for StaleWrite { older, newer } in stale_writes_to(baseline, history, table, first) {
+            // Until then, a redelivery may still write the newer input again.
+            let is_settled =
+                history.inputs.get(settled).is_none_or(|next| older.call.at < next.written);
+            if is_settled && history.entity_of(newer.input).all(|input| history.is_finished(input))
+            {
+                found.push(Problem {
+                    kind: Kind::Reordered,
+                    input: older.input,
+                    destination: Destination::Table(table.clone()),
+                    at: older.call.at,
+                });
+            }
+        }
+    }
+    found
 }

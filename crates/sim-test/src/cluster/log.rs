@@ -11,6 +11,7 @@ use seedlog::record::{BatchHeader, RecordView};
 use seedlog::time::{Instant, Timestamp};
 use seedlog_sim_live::for_each_record;
 
+use super::CommittedRecords;
 use super::producer::Origin;
 use super::recorder::{Fingerprint, Recorder};
 use crate::history::{Destination, History, Logged, Observation, Partition, Record};
@@ -73,13 +74,19 @@ struct Unreadable {
 pub struct LogReader<'a> {
     test: &'a Test,
     next_offsets: BTreeMap<Partition, Offset>,
+    pub committed: CommittedRecords,
     /// With this, the records of an open transaction are not decoded at each read.
     unreadable: BTreeMap<Partition, BTreeMap<Offset, Unreadable>>,
 }
 
 impl<'a> LogReader<'a> {
-    pub const fn new(test: &'a Test) -> LogReader<'a> {
-        LogReader { test, next_offsets: BTreeMap::new(), unreadable: BTreeMap::new() }
+    pub fn new(test: &'a Test) -> LogReader<'a> {
+        LogReader {
+            test,
+            committed: CommittedRecords::default(),
+            next_offsets: BTreeMap::new(),
+            unreadable: BTreeMap::new(),
+        }
     }
 
     pub fn next_offset(&self, partition: &Partition) -> Offset {
@@ -95,6 +102,9 @@ impl<'a> LogReader<'a> {
         now: Instant,
         time: Timestamp,
     ) {
+        if self.test.queries_table("records") {
+            self.committed.add(history, &updates, recorder);
+        }
         // An input must be read before its outputs, which may become readable at the same time.
         let turn = history.traffic.turns.last().map(|turn| &turn.topic);
         updates.sort_by_key(|LogUpdate { partition, .. }| {

@@ -1,6 +1,7 @@
 //! The cluster that a trial runs against.
 
 mod batches;
+mod committed;
 mod error;
 mod feeder;
 mod kafka;
@@ -19,6 +20,7 @@ use seedlog_sim_live::Control;
 use crate::history::{History, Name};
 use crate::inputs::Input;
 use crate::instance::Instance;
+pub use committed::{CommittedRecord, CommittedRecords};
 pub use error::ClusterError;
 pub use kafka::{KafkaCluster, Target as Kafka, TargetError};
 pub use simulated::SimulatedCluster;
@@ -90,6 +92,9 @@ pub trait Cluster {
 
     /// Records the new records and the committed offsets. Fails if the cluster cannot be trusted.
     fn read(&mut self, history: &mut History) -> Result<(), ClusterError>;
+
+    /// Returns what [`Cluster::read`] has found for the queries of invariants.
+    fn committed(&mut self) -> &mut CommittedRecords;
 
     /// Fails if the whole test must stop.
     fn check(&self) -> Result<(), ClusterError> {

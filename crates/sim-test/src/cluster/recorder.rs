@@ -118,6 +118,12 @@ impl<'a> Recorder<'a> {
         inputs
     }
 
+    pub fn key_and_value(&self, topic: &str, record: &RecordView<'_>) -> [Option<Vec<u8>>; 2] {
+        let decoder =
+            Decoder { inputs: self.inputs, registry: &|bytes| self.registry.decode(bytes) };
+        decoder.key_and_value(topic, record)
+    }
+
     pub fn fields(&self, topic: &str, record: &RecordView<'_>, now: Timestamp) -> Fields {
         let decoder = Decoder { inputs: self.inputs, registry: &|it| self.registry.decode(it) };
         decoder.fields(topic, record, now)

@@ -22,7 +22,7 @@ use super::log::{LogBatch, LogReader, LogUpdate};
 use super::producer::CLIENT;
 use super::recorder::{Recorder, add_software};
 use super::status::{Lookups, record_lookup};
-use super::{Cluster, ClusterStatus, Firing, OpenTransaction};
+use super::{Cluster, ClusterStatus, CommittedRecords, Firing, OpenTransaction};
 use crate::clock::Schedule;
 use crate::event::EventKind;
 use crate::history::{History, Logged, Name, Partition};
@@ -304,6 +304,10 @@ impl Cluster for SimulatedCluster<'_> {
             self.awaited.insert(id);
             self.required.insert(id);
         }
+    }
+
+    fn committed(&mut self) -> &mut CommittedRecords {
+        &mut self.logs.committed
     }
 
     fn times_fired(&self, rule: &str) -> u64 {

@@ -3,9 +3,11 @@
 //! Each instance has a proxy for each of them. `request` describes what passes through, `session`
 //! records it, and `rules` holds or fails it. `order` decides which of several requests is first.
 //! `traffic` has what the sessions share, and `bulk` divides an HTTP request into items. `stores`
-//! prepares the databases of a test, and `tables` runs and reads those of a trial.
+//! prepares the databases of a test, and `tables` runs and reads those of a trial. `commits` wait
+//! for the queries of invariants.
 
 mod bulk;
+mod commits;
 mod fields;
 mod order;
 mod paths;
@@ -33,6 +35,7 @@ use seedlog_postgres::{Scope, Server};
 use seedlog_proxy::{Address, Framing, Proxy, ServerClock, Upstream};
 use seedlog_stores::Placeholders;
 
+pub use self::commits::{ApiCall, CommitGate, Waiting};
 pub use self::fields::of_response as response_fields;
 use self::order::Order;
 use self::request::Classifier;
@@ -229,6 +232,10 @@ impl Proxies {
         addresses
     }
 
+    pub fn gate(&self) -> &CommitGate {
+        &self.traffic.gate
+    }
+
     pub fn has_address(&self, address: SocketAddr) -> bool {
         self.listeners.borrow().iter().any(|listener| listener.proxy.address() == address)
     }
@@ -320,6 +327,7 @@ impl Proxies {
 impl Drop for Proxies {
     fn drop(&mut self) {
         self.traffic.rules.end(None, ProxyAction::Discard);
+        self.traffic.gate.close();
         if let Some(order) = &self.traffic.order {
             order.close();
         }

@@ -85,6 +85,12 @@ pub struct Classifier {
     pub product: Option<&'static Product>,
     pub finder: Finder,
     pub is_stub: bool,
+    /// Whether an invariant may read what its calls change.
+    pub is_queried: bool,
+    pub has_copies: bool,
+    /// The number of inputs in one pass, and of those with the same `{index}`.
+    count: usize,
+    cycle: usize,
     pub paths: Mutex<Paths>,
     pub documents: Mutex<Documents>,
     routes: Vec<Route>,
@@ -105,6 +111,14 @@ impl Classifier {
                 .iter()
                 .any(|service| *service.name == *name && matches!(service.backend, Backend::Stub)),
             paths: Mutex::default(),
+            is_queried: match protocol {
+                Protocol::Store => !test.queries.is_empty(),
+                Protocol::Http => test.queries_table("calls"),
+                Protocol::Tcp => false,
+            },
+            has_copies: test.step_layout().have_copies(),
+            count: inputs.count(),
+            cycle: inputs.topics(),
             documents: Mutex::default(),
             failing_routes: test
                 .failing_routes
@@ -317,12 +331,20 @@ impl Classifier {
         fill(template, first, &inputs).into()
     }
 
+    /// A retry gets the same status, and so does the same input in every trial.
+    fn status_by_input(&self, route: &Route, request: HttpRequest<'_>) -> Option<u16> {
+        route.statuses.first()?;
+        let input = *self.http_tokens(request.target, request.headers, request.body).first()?;
+        Some(route.statuses[input % self.count / self.cycle % route.statuses.len()])
+    }
+
     /// Returns the response of the built-in stub.
     pub fn respond(&self, request: &Request) -> StubResponse {
         let mut response = StubResponse { status: 200, headers: Vec::new(), body: b"{}".to_vec() };
         let Some(request) = HttpRequest::of(request) else { return response };
         if let Some(route) = self.route(request.method, request.target) {
-            response.status = route.status.unwrap_or(response.status);
+            response.status =
+                self.status_by_input(route, request).or(route.status).unwrap_or(response.status);
             if let Some(body) = &route.body {
                 response.body = self.render(body, request);
             }

@@ -14,10 +14,11 @@ use super::rules::{Message, ProxyAction};
 use super::safety::Unsafe;
 use super::tcp::Stream;
 use super::traffic::{Traffic, Usage};
-use super::{bulk, fields};
+use super::{ApiCall, bulk, fields};
 use crate::call::{Access, Call, CallError, Failure, Protocol};
 use crate::event::EventKind;
 use crate::fault::When;
+use crate::history::names_only_entity;
 use crate::instance::Instance;
 use crate::process::lock;
 
@@ -69,6 +70,7 @@ impl Endpoint {
             open: Vec::new(),
             current: 0,
             is_in_flight: false,
+            is_committing: false,
             stream: Stream::default(),
             details: Vec::new(),
             exchange: Exchange::default(),
@@ -95,6 +97,8 @@ struct Exchange {
     /// What it gets although it has taken effect.
     replacement_status: Option<u16>,
     replacement_error: Option<ErrorKind>,
+    /// What the queries of invariants get to see of it.
+    api_call: Option<ApiCall>,
 }
 
 struct OpenCall {
@@ -112,6 +116,8 @@ struct Connection {
     /// The index of the first of them that awaits its response.
     current: usize,
     is_in_flight: bool,
+    /// Whether the gate counts the current request.
+    is_committing: bool,
     stream: Stream,
     /// The details of the current SQL request.
     details: Vec<StatementDetails>,
@@ -122,6 +128,13 @@ impl Connection {
     fn add_call(&mut self, mut call: Call) {
         let first = self.open.first().filter(|_| call.operation.protocol == Protocol::Store);
         self.endpoint.traffic.lock().number(&mut call, first.map(|open| open.call.transaction));
+        // How many of the copies of a step one instance handles differs between trials.
+        if call.occurrence > 1
+            && self.endpoint.classifier.has_copies
+            && call.inputs.iter().any(|input| names_only_entity(&call.sent, *input))
+        {
+            call.occurrence = 1;
+        }
         self.open.push(OpenCall { index: None, call, has_failed_alone: false });
     }
 
@@ -245,6 +258,58 @@ impl Connection {
         state.in_flight -= usize::from(std::mem::replace(&mut self.is_in_flight, is_in_flight));
     }
 
+    /// Tells the gate of a request that may change what an invariant reads.
+    fn begin_commit(&mut self, request: &Request) {
+        let Endpoint { classifier, traffic, instance, .. } = &self.endpoint;
+        if !classifier.is_queried || self.is_committing {
+            return;
+        }
+        self.is_committing = match request {
+            Request::Sql { commits, .. } => {
+                *commits
+                    && !self
+                        .details
+                        .iter()
+                        .any(|details| details.is_blocking || details.replication.is_some())
+                    && (instance.is_none() || self.open.iter().any(|open| open.call.is_change()))
+            }
+            Request::Http { method, target, body, .. } => {
+                self.exchange.api_call = self.open.last().map(|open| ApiCall {
+                    service: classifier.name.clone(),
+                    method: method.clone(),
+                    target: target.clone(),
+                    body: body.clone(),
+                    status: 0,
+                    input: open.call.inputs.first().copied(),
+                });
+                true
+            }
+            Request::Tcp(_) => false,
+        };
+        if self.is_committing {
+            traffic.gate.begin();
+        }
+    }
+
+    /// Waits until the queries of the invariants have read the new state.
+    fn end_commit(&mut self, response: &Response, is_committed: bool) {
+        if !std::mem::take(&mut self.is_committing) {
+            return;
+        }
+        let Endpoint { traffic, instance, .. } = &self.endpoint;
+        if let Response::Http { status } = response {
+            let is_repetition = self.open.iter().all(|open| open.call.rows == Some(0));
+            let call = self.exchange.api_call.take().filter(|_| !is_repetition);
+            traffic.gate.end(call.is_some(), call.map(|call| ApiCall { status: *status, ..call }));
+        } else {
+            traffic.gate.end(
+                is_committed
+                    && (instance.is_none() || self.open.iter().any(|open| open.call.is_change())),
+                None,
+            );
+        }
+    }
+
     /// Parks a request if it or its transaction has tokens. Returns false if the trial has ended.
     fn await_turn(&self, calls: &[Call]) -> bool {
         let Some(order) = &self.endpoint.traffic.order else { return true };
@@ -349,6 +414,7 @@ impl Session for Connection {
                 let name = self.endpoint.classifier.name.clone();
                 self.endpoint.traffic.lock().read_by_command.insert(name);
             }
+            self.begin_commit(request);
             return Decision::Forward;
         };
         let origin = Origin { at: traffic.now(), by: instance };
@@ -372,12 +438,16 @@ impl Session for Connection {
         self.set_in_flight(has_tokens && !may_lack_response && !is_closed);
         match proxy_action {
             ProxyAction::Deliver => {
+                self.begin_commit(request);
                 self.prepare_http_response(request);
                 self.check_key()
             }
             ProxyAction::Fail(status) => Decision::Fail(status),
             ProxyAction::FailStore(kind) => {
                 self.exchange.error = Some(kind);
+                if kind == ErrorKind::PartialBulk && matches!(request, Request::Sql { .. }) {
+                    self.begin_commit(request);
+                }
                 if matches!(request, Request::Http { .. }) {
                     self.prepare_http_response(request);
                 }
@@ -408,6 +478,7 @@ impl Session for Connection {
             }
         }
         self.publish(if is_committed { 0 } else { self.current });
+        self.end_commit(response, is_committed);
         self.set_in_flight(false);
         let mut is_delivered = true;
         match self.error_of(response) {
@@ -538,6 +609,9 @@ impl Session for Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
+        if self.is_committing {
+            self.endpoint.traffic.gate.end(true, None);
+        }
         self.set_in_flight(false);
         self.endpoint.traffic.lock().connections -= usize::from(self.endpoint.scope.is_some());
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use seedlog::time::Instant;
 use seedlog_clock::{Clock, Hold};
 use seedlog_proxy::ServerClock;
-use seedlog_stores::{self as stores, Column, Product, StoreError, TrialStore};
+use seedlog_stores::{self as stores, Column, Product, SqlSession, StoreError, TrialStore};
 
 use super::stores::PreparedStore;
 use crate::call::TableName;
@@ -137,6 +137,8 @@ struct FinishedRead {
 /// The servers of a trial, which another thread reads. Dropping it stops them.
 pub struct TrialStores {
     shared: Arc<Mutex<Shared>>,
+    /// The test's own connection to each SQL database, by the index of its store.
+    pub sessions: BTreeMap<usize, Box<dyn SqlSession>>,
     keeps_ids_short: bool,
     /// When the last successful read began.
     pub read_at: Option<Instant>,
@@ -159,6 +161,11 @@ impl TrialStores {
         for PreparedStore { product, store } in stores {
             servers.push(Server { product, store: store.start_trial(clock)? });
         }
+        let sessions = servers
+            .iter()
+            .enumerate()
+            .filter_map(|(index, server)| Some((index, server.store.sql_session()?)))
+            .collect();
         let shared = Arc::new(Mutex::new(Shared {
             servers,
             clock: clock.clone(),
@@ -178,6 +185,7 @@ impl TrialStores {
         let thread = (!stores.is_empty()).then(|| thread::spawn(clock.track(serve)));
         Ok(TrialStores {
             shared,
+            sessions,
             keeps_ids_short: inputs.keeps_ids_short,
             read_at: None,
             started: None,
@@ -190,6 +198,11 @@ impl TrialStores {
 
     pub(super) fn map<T>(&self, function: impl FnMut(&Server) -> T) -> Vec<T> {
         lock(&self.shared).servers.iter().map(function).collect()
+    }
+
+    /// Returns all data of a store without SQL, after any read in progress.
+    pub fn read_all(&self, index: usize) -> Result<Option<stores::Snapshot>, StoreError> {
+        lock(&self.shared).servers[index].store.read_all()
     }
 
     /// Applies a step of a fault to the store with some name, after any read in progress.
@@ -248,6 +261,7 @@ impl TrialStores {
 
 impl Drop for TrialStores {
     fn drop(&mut self) {
+        self.sessions.clear();
         self.requests = None;
         let _ = self.thread.take().map(JoinHandle::join);
     }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use seedlog::time::Instant;
 use seedlog_clock::Clock;
 
+use super::CommitGate;
 use super::order::Order;
 use super::request::Identity;
 use super::rules::Rules;
@@ -117,6 +118,7 @@ impl State {
 /// What all connections of a trial share.
 pub struct Traffic {
     pub rules: Rules,
+    pub gate: CommitGate,
     pub clock: Clock,
     /// It exists only with an ordered schedule.
     pub order: Option<Order>,
@@ -135,6 +137,7 @@ impl Traffic {
         let created = clock.now();
         Traffic {
             rules: Rules::default(),
+            gate: CommitGate::default(),
             clock: clock.clone(),
             order: match schedule {
                 Schedule::Ordered { seed } => clock.is_simulated().then(|| Order::new(seed)),

@@ -14,6 +14,7 @@ use seedlog_sim_world::value::parse_duration;
 use super::codec::Codecs;
 use super::error::InputError;
 use super::pattern::{Builder, Pattern};
+use super::steps::StepLoader;
 use super::template::{Template, Values, unknown_placeholder};
 use super::tokens::{Finder, MAX_TOKENS};
 use super::{DAY, Input, Inputs, JUMP, MAX_COUNT, MAX_SIZE, Stream, TopicLimits, source, to_i64};
@@ -22,6 +23,7 @@ use crate::process::Workspace;
 use crate::spec::{Preload, Test, Topic, Transport};
 
 const DEFAULT_COUNT: usize = 200;
+const DEFAULT_ENTITIES: usize = 24;
 /// The bytes that one trial may write, unless two passes need more.
 const TRIAL_SIZE: usize = 64_000_000;
 const DEFAULT_TIME_STEP: i64 = 100;
@@ -40,7 +42,7 @@ fn time_step(test: &Test) -> Result<i64, InputError> {
 /// Loads all schemas. Those of the inputs get the first IDs.
 fn codecs(test: &Test, registry: &mut Registry) -> Result<BTreeMap<TopicName, Codecs>, InputError> {
     let mut all = BTreeMap::new();
-    for topic in test.origins() {
+    for topic in test.origins().into_iter().filter(|_| !test.has_steps()) {
         let subject = if test.transport == Transport::Kafka { &topic } else { "input" };
         let codecs = Codecs::load(test, subject, &test.spec.format_of_input(&topic), registry)?;
         all.insert(topic, codecs);
@@ -63,7 +65,13 @@ fn preload(test: &Test, preload: &Preload, codecs: &Codecs) -> Result<Stream, In
         let pattern = pattern.map_err(|error| error.at(&location))?;
         patterns.push(Pattern { location, ..pattern });
     }
-    Ok(Stream { topic: preload.topic.clone(), patterns, key_positions: Vec::new(), span: 0 })
+    Ok(Stream {
+        topic: preload.topic.clone(),
+        patterns,
+        key_positions: Vec::new(),
+        span: 0,
+        step: None,
+    })
 }
 
 /// Numbers the keys of a topic, so that few keys can fill all partitions.
@@ -89,21 +97,25 @@ fn http_path(test: &Test, topics: &[TopicName]) -> Result<Template, InputError> 
 /// Builds the inputs of a test. Inputs with the same key share a partition.
 pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
     let spec = &test.spec;
-    let topics = test.origins();
+    let topics = if test.has_steps() { Vec::new() } else { test.origins() };
+    let cycle = test.sequences.last().map_or(topics.len(), |last| last.slots.end);
     let mut registry = Registry::default();
-    let max_count = MAX_COUNT / topics.len();
+    let max_count = MAX_COUNT / cycle;
     let check_count = |count: usize| match (1..=max_count).contains(&count) {
         true => Ok(count),
         false => Err(InputError::Count { max_count, count }),
     };
     spec.count.map(check_count).transpose()?;
-    let codecs = codecs(test, &mut registry)?;
+    let mut codecs = codecs(test, &mut registry)?;
     let allows_unique_keys =
         test.transport == Transport::Kafka && Kind::Reordered.bound(&test.claims).is_none();
-    let path = http_path(test, &topics)?;
+    let path = if test.has_steps() { Template::default() } else { http_path(test, &topics)? };
     let mut streams = Vec::new();
     let mut warnings = Vec::new();
-    let mut count = 0;
+    let steps =
+        StepLoader { test, codecs: &mut codecs, registry: &mut registry, streams: &mut streams }
+            .load()?;
+    let mut count = if test.has_steps() { DEFAULT_ENTITIES.min(max_count) } else { 0 };
     for name in &topics {
         let format = &spec.format_of_input(name);
         let source = source::read(test, format, workspace)?;
@@ -127,11 +139,13 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
         let span = (times().max().unwrap_or(0) - times().min().unwrap_or(0)).saturating_add(1);
         let topic = test.inputs.iter().find(|topic| topic.name == *name).cloned();
         let topic = topic.unwrap_or(Topic { name: name.clone(), partitions: CONNECTIONS });
-        streams.push(Stream { topic, patterns, key_positions: Vec::new(), span });
+        streams.push(Stream { topic, patterns, key_positions: Vec::new(), span, step: None });
     }
     let count = check_count(spec.count.unwrap_or(count))?;
     // The topics of a join need the partitioner that the application expects.
-    if let ([only], []) = (&mut streams[..], &test.preloads[..]) {
+    if let ([only], []) = (&mut streams[..], &test.preloads[..])
+        && !test.has_steps()
+    {
         only.key_positions = key_positions(only, count);
     }
     let none = Codecs::default();
@@ -148,10 +162,11 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
         preloads: preloads.collect::<Result<_, InputError>>()?,
         streams: streams.into(),
         path,
+        steps,
         codecs,
         registry,
         finder: Finder::default(),
-        count: count * topics.len(),
+        count: count * cycle,
         capacity: 0,
         first_time: first_day * DAY + TIME_OFFSET,
         time_step,
@@ -169,6 +184,7 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
 /// The topics of a join must keep their numbers of partitions. For HTTP, they are connections.
 fn can_add_partitions(test: &Test) -> bool {
     match test.transport {
+        _ if test.has_steps() => false,
         Transport::Kafka => {
             test.inputs.len() == 1 && test.preloads.is_empty() && test.has_default_partitions()
         }
@@ -223,6 +239,7 @@ impl Inputs {
         for Stream { topic, patterns, .. } in &mut streams {
             let format = test.spec.format_of_input(&topic.name);
             if format.value_options() == 0
+                && !test.has_steps()
                 && let Some(codec) = &self.codecs(&topic.name).value
             {
                 let kinds = [IdKind::Record, IdKind::Unknown];
@@ -240,11 +257,16 @@ impl Inputs {
         let mut size = 1;
         for number in 0..self.count {
             let location = &self.stream(number).pattern(&self.values(number)).location;
-            size += check_record(&self.get(number)?, &test.transport)
-                .map_err(|error| error.at(location))?;
+            let is_record = test.has_steps() && test.is_input(&self.stream(number).topic.name);
+            size += check_record(
+                &self.get(number)?,
+                if is_record { &Transport::Kafka } else { &test.transport },
+            )
+            .map_err(|error| error.at(location))?;
         }
         let capacity = (TRIAL_SIZE / size.div_ceil(self.count)).clamp(2 * self.count, MAX_TOKENS);
         let mut finder = Finder::new(capacity);
+        finder.has_entities = test.has_steps();
         let mut scan = |pattern: &Pattern, values: &Values| {
             let mut templates = pattern.templates().chain([&self.path]);
             let scanned = templates.try_for_each(|it| finder.scan(&it.around_tokens(values)));

@@ -38,7 +38,7 @@ impl Codecs {
             let path = test.directory.join(file);
             let schema = Schema::load(path.strip_prefix(".").unwrap_or(&path), name)
                 .map_err(InputError::Schema)?;
-            let is_kafka = test.transport == Transport::Kafka;
+            let is_kafka = test.transport == Transport::Kafka || test.has_steps();
             let is_plain = schema.format() == SchemaFormat::Protobuf || !is_kafka;
             let default = if is_plain { Framing::Plain } else { Framing::Registry };
             Ok::<_, InputError>(Some(Codec {

@@ -74,14 +74,20 @@ impl Decoder<'_> {
         ];
         let mut found = BTreeSet::new();
         let mut undecoded = Vec::new();
+        let mut entities = BTreeSet::new();
         for (field, codec) in fields.into_iter().chain(headers) {
             let Some(field) = field else { continue };
             found.extend(finder.in_field(field));
+            entities.extend(finder.entities(field));
             if is_text_field(field) {
                 continue;
             }
             match self.with_schema(codec, field) {
-                Some(value) => found.extend(finder.in_field(value.to_string().as_bytes())),
+                Some(value) => {
+                    let text = value.to_string();
+                    found.extend(finder.in_field(text.as_bytes()));
+                    entities.extend(finder.entities(text.as_bytes()));
+                }
                 None => undecoded.push(field),
             }
         }
@@ -89,7 +95,24 @@ impl Decoder<'_> {
             found.extend(undecoded.into_iter().flat_map(|field| finder.in_binary(field)));
             found.extend(finder.in_base64(record.value.unwrap_or_default()));
         }
-        found
+        if found.is_empty() { entities } else { found }
+    }
+
+    /// Returns the key and the value of a record, as JSON if they have a schema.
+    pub fn key_and_value(&self, topic: &str, record: &RecordView<'_>) -> [Option<Vec<u8>>; 2] {
+        let codecs = self.inputs.codecs(topic);
+        let decode = |header, codec: &Option<Codec>, bytes: Option<&[u8]>| {
+            let framed = self.framed(record, header, bytes);
+            let bytes = framed.as_deref().or(bytes)?;
+            Some(
+                self.with_schema(codec.as_ref(), bytes)
+                    .map_or(bytes.into(), |json| super::bind::plain(&json).into()),
+            )
+        };
+        [
+            decode(KEY_SCHEMA_HEADER, &codecs.key, record.key),
+            decode(VALUE_SCHEMA_HEADER, &codecs.value, record.value),
+        ]
     }
 
     /// Returns the fields of a record that was written at about this time.

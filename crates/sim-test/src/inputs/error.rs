@@ -15,6 +15,13 @@ pub enum InputError {
     At { place: String, source: Box<InputError> },
     #[error("key {0}")]
     Key(#[source] Box<InputError>),
+    #[error(
+        "a captured value must stand alone or inside '...', and must not follow a backslash, $, #, \
+         /* or E'...'"
+    )]
+    CaptureInSql,
+    #[error("{{{name}}} is not a placeholder, and no earlier step captures it; {hint}")]
+    NotCaptured { name: String, hint: String },
     /// The cluster rejects its scenario, with this message.
     #[error("{0}")]
     Cluster(String),

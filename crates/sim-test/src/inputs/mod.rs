@@ -2,9 +2,11 @@
 //!
 //! `source` reads lines, which may each be a `sample`. `pattern` makes a `template` for each part
 //! of a record, and a `codec` encodes it. `build` checks all that before the first trial. `decode`
-//! reads outputs. The result is a `record`, from which a `bad` one can be derived.
+//! reads outputs. The result is a `record`, from which a `bad` one can be derived. `steps` also
+//! `bind` the values of an entity.
 
 mod bad;
+mod bind;
 mod build;
 mod codec;
 mod decode;
@@ -14,6 +16,7 @@ mod pattern;
 mod record;
 mod sample;
 mod source;
+mod steps;
 mod template;
 #[cfg(test)]
 mod tests;
@@ -31,6 +34,7 @@ use seedlog_sim_judge::tokens;
 use seedlog_sim_live::Setup;
 use seedlog_sim_live::server::wall_clock;
 
+pub use self::bind::Captures;
 pub use self::build::build;
 use self::codec::{Codec, Codecs};
 pub use self::decode::{Decoder, add_column};
@@ -38,9 +42,11 @@ pub use self::error::InputError;
 use self::pattern::Pattern;
 pub use self::record::{BatchFormat, Input, RecordKind, TopicLimits};
 pub use self::sample::Header;
+pub use self::steps::StepId;
+use self::steps::StepTemplates;
 use self::template::{Template, Values};
 use self::tokens::MAX_TOKENS;
-pub use self::tokens::{COMMON_PREFIX_TOKENS, Finder, token, uuid};
+pub use self::tokens::{COMMON_PREFIX_TOKENS, Finder, entity_number, token, uuid};
 pub use crate::fault::{Defect, MAX_PADDED_BYTES};
 use crate::history::{Control, Partition};
 use crate::secrets::Secret;
@@ -55,9 +61,9 @@ const DAY: i64 = 86_400_000;
 /// The event time between the passes of a fixed sequence. It closes the window of a day.
 const JUMP: i64 = 2 * DAY;
 
-/// The records of one topic.
+/// The records of one topic, or of one copy of a step.
 #[derive(Clone, Debug)]
-struct Stream {
+pub struct Stream {
     topic: Topic,
     patterns: Vec<Pattern>,
     /// For each index, the position of its key among the distinct keys, which get the partitions in
@@ -65,6 +71,7 @@ struct Stream {
     key_positions: Vec<i32>,
     /// The time between the first and the last sample.
     span: i64,
+    step: Option<Arc<StepTemplates>>,
 }
 
 /// An endless sequence that cycles through the user's inputs, each time with new tokens. The topics
@@ -73,6 +80,7 @@ struct Stream {
 pub struct Inputs {
     streams: Arc<[Stream]>,
     preloads: Arc<[Stream]>,
+    steps: Vec<Vec<Arc<StepTemplates>>>,
     /// The path of `--input-http`.
     path: Template,
     codecs: BTreeMap<TopicName, Codecs>,
@@ -116,7 +124,7 @@ impl Inputs {
         self.count
     }
 
-    /// Returns the number of input topics.
+    /// Returns the number of input topics, or of the inputs of all steps.
     pub fn topics(&self) -> usize {
         self.streams.len()
     }
@@ -164,8 +172,33 @@ impl Inputs {
     }
 
     fn render(&self, stream: &Stream, values: &Values) -> Result<Input, InputError> {
-        let pattern = stream.pattern(values);
-        let codecs = self.codecs(&stream.topic.name);
+        self.render_with(stream, values, &Captures::new())
+    }
+
+    fn render_with(
+        &self,
+        stream: &Stream,
+        values: &Values,
+        captures: &Captures,
+    ) -> Result<Input, InputError> {
+        match &stream.step {
+            Some(step) => self.render_step(stream, step, values, captures),
+            None => self.render_pattern(
+                stream,
+                stream.pattern(values),
+                self.codecs(&stream.topic.name),
+                values,
+            ),
+        }
+    }
+
+    fn render_pattern(
+        &self,
+        stream: &Stream,
+        pattern: &Pattern,
+        codecs: &Codecs,
+        values: &Values,
+    ) -> Result<Input, InputError> {
         let encode = |template: &Option<Template>, codec: &Option<Codec>| match (
             template.as_ref().map(|it| it.render(values)),
             codec,
@@ -204,6 +237,11 @@ impl Inputs {
 
     /// Returns input `number % count` with the token of `number`, which must be below the capacity.
     pub fn get(&self, number: usize) -> Result<Input, InputError> {
+        self.get_with(number, &Captures::new())
+    }
+
+    /// Does the same with the values that earlier steps have captured.
+    pub fn get_with(&self, number: usize, captures: &Captures) -> Result<Input, InputError> {
         let stream = self.stream(number);
         let values = self.values(number);
         let pattern = stream.pattern(&values);
@@ -215,11 +253,18 @@ impl Inputs {
             let later = stream.span.saturating_mul(repetitions);
             pattern.timestamp.map(|time| time.saturating_add(later).min(values.now))
         };
-        Ok(Input { number: Some(number), timestamp, ..self.render(stream, &values)? })
+        Ok(Input {
+            number: Some(number),
+            timestamp,
+            ..self.render_with(stream, &values, captures)?
+        })
     }
 
     /// Returns the value of an input before a schema encodes it.
     pub fn text(&self, number: usize) -> Vec<u8> {
+        if let Some(step) = &self.stream(number).step {
+            return step.text_of_value(&self.values(number));
+        }
         let values = self.values(number);
         let value = self.stream(number).pattern(&values).value.as_ref();
         value.map(|template| template.render(&values)).unwrap_or_default()
@@ -271,7 +316,7 @@ impl Inputs {
         let mut setup = test.setup.clone();
         let count = self.streams[0].topic.partitions;
         let input = test.inputs.first().filter(|given| self.has_topic(&given.name));
-        if input.is_some_and(|given| given.partitions != count) {
+        if !test.has_steps() && input.is_some_and(|given| given.partitions != count) {
             let topics = 0..setup.scenario().map_err(InputError::Cluster)?.topics.len();
             setup
                 .overrides

@@ -148,6 +148,15 @@ impl Builder<'_> {
         Ok(patterns)
     }
 
+    /// Returns the record of a step. Its value needs no token, because `{entity}` can stand for one.
+    pub fn of_step(&self, needs_value: bool) -> Result<Pattern, InputError> {
+        if self.format.value.is_none() && needs_value {
+            return Ok(self.build(None)?.remove(0));
+        }
+        let value = self.format.value.as_ref().map(|text| Template::parse(text, self.topics));
+        Ok(Pattern { value: value.transpose()?, ..self.key_and_headers()? })
+    }
+
     /// Returns what the user should know about the way in which a file is read.
     pub fn warning(&self, source: &Source) -> Option<String> {
         let name = &source.name;

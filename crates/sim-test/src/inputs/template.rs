@@ -184,6 +184,34 @@ impl Template {
         self.has(Variable::Token) || self.has(Variable::Uuid)
     }
 
+    /// Replaces further placeholders. `value_of` gets a name, and the template before it.
+    pub fn bind(
+        &self,
+        mut value_of: impl FnMut(&str, &[u8]) -> Result<Option<String>, InputError>,
+    ) -> Result<Template, InputError> {
+        let mut parts = Vec::new();
+        let mut before = Vec::new();
+        for part in &self.0 {
+            let Some(text) = part.as_text() else {
+                parts.push(part.clone());
+                before.push(b'0');
+                continue;
+            };
+            let mut filled = String::new();
+            let mut copied = 0;
+            for span in braced(text) {
+                let preceding = [&before, &text.as_bytes()[..span.start]].concat();
+                if let Some(value) = value_of(&text[span.start + 1..span.end - 1], &preceding)? {
+                    filled.extend([&text[copied..span.start], &value]);
+                    copied = span.end;
+                }
+            }
+            parts.push(Part::Literal((filled + &text[copied..]).into()));
+            before.extend(text.as_bytes());
+        }
+        Ok(Template(parts))
+    }
+
     pub fn has_event_time(&self) -> bool {
         self.has(Variable::Time)
     }
@@ -207,6 +235,10 @@ impl Template {
 }
 
 impl Part {
+    fn as_text(&self) -> Option<&str> {
+        if let Part::Literal(bytes) = self { str::from_utf8(bytes).ok() } else { None }
+    }
+
     fn render(&self, values: &Values) -> Vec<u8> {
         let (variable, notation, topic) = match self {
             Part::Literal(bytes) => return bytes.clone(),

@@ -165,6 +165,7 @@ impl Parameters {
         set(BROKER_VARIABLES, self.broker());
         // Without a schema for the built-in registry, one that the user has named stays in use.
         if test.spec.has_schema()
+            || test.options.step.iter().any(|step| step.has_schema())
             || REGISTRY_VARIABLES.iter().all(|it| std::env::var_os(it).is_none())
         {
             set(REGISTRY_VARIABLES, &self.registry);

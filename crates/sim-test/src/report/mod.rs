@@ -3,6 +3,7 @@
 
 mod classes;
 mod clock;
+mod invariants;
 mod network;
 mod page;
 mod rows;
@@ -26,12 +27,14 @@ use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, outline};
 use crate::fault::{Class, Fault, describe_all};
 use crate::history::describe_duration;
+use crate::invariant::Condition;
 use crate::search::{Finding, Reruns, Results, SearchError};
 use crate::secrets::{Redact, Secrets};
 use crate::spec::Test;
 use crate::trial::{End, Finished, Note};
-use crate::verdict::Violation;
+use crate::verdict::{Violation, proposed_one_of};
 pub use classes::ClassTable;
+pub use invariants::unsatisfied_invariants;
 pub use rows::{
     describe_baseline, describe_requests, describe_rounds, main_fault, undecided_by_coverage,
     undecided_by_judgment,
@@ -70,6 +73,7 @@ impl Totals {
             "network": network::json(test, results),
             "topics": results.topics.as_ref().and_then(|topics| topics.json.parse::<Value>().ok()),
             "model": writes::model(results),
+            "invariants": invariants::json(results),
             "doubts": doubts.collect::<Value>(),
             "clock": clock::json(test, results),
             "kafka": test.kafka,
@@ -106,6 +110,8 @@ pub struct Outcome {
     shows_trial: bool,
     facts: Vec<Fact>,
     finding: Option<Finding>,
+    /// The name of the invariant that the finding violates.
+    invariant: Option<String>,
     name: String,
     undeclared_servers: Vec<String>,
     inputs: Vec<String>,
@@ -134,6 +140,7 @@ impl Outcome {
             shows_trial: false,
             facts: Vec::new(),
             finding: None,
+            invariant: None,
             name: test.name.clone(),
             undeclared_servers: Vec::new(),
             inputs: test.origins.clone(),
@@ -187,6 +194,16 @@ impl Outcome {
             timeline.clone(),
         );
         let library = library.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
+        outcome.rows.extend(
+            diagnosis
+                .bad_rows
+                .iter()
+                .filter(|rows| rows.rows.len() > 1)
+                .flat_map(invariants::bad_rows),
+        );
+        if let Violation::Invariant(index) = violation {
+            outcome.invariant = test.invariants.get(*index).cloned();
+        }
         outcome.rows.push(("cause", diagnosis.explanation.clone()));
         outcome.rows.extend(diagnosis.culprit.map(|culprit| {
             let text = match culprit {
@@ -229,6 +246,12 @@ impl Outcome {
             claims = judged.map(ToString::to_string).collect();
             claims.extend(test.has_check.then(|| "the check passes".into()));
         }
+        let invariants = baseline.iter().flat_map(|baseline| &baseline.scope.invariants);
+        claims.extend(
+            invariants
+                .filter(|invariant| invariant.condition != Condition::Sometimes)
+                .map(|invariant| format!("{:?}", invariant.name)),
+        );
         let trials =
             counted(coverage.trials - coverage.stalled_trials.min(coverage.trials), "trial");
         let mut summary = format!("{} in {trials}", claims.join(", "));
@@ -323,6 +346,15 @@ impl Outcome {
                 (Outcome::held(test, &results, is_replay), sample.as_ref().map(|it| &it.trial))
             }
         };
+        if let Some(baseline) = results.baseline.as_ref().filter(|_| outcome.may_be_other_outcome())
+            && let Some(line) = trial.and_then(|trial| proposed_one_of(baseline, &trial.history))
+        {
+            let hint =
+                format!("the input has another output; if that is right, add {line} to [test]");
+            outcome.rows.insert(outcome.advice_rows, ("hint", hint));
+            outcome.advice_rows += 1;
+            outcome.trial_rows += 1;
+        }
         let refused = network::attempts(&results)
             .into_iter()
             .filter(|attempt| attempt.is_obstacle() && !attempt.is_isolated);
@@ -352,6 +384,14 @@ impl Outcome {
                 Some(recording::replay(path, true).map_err(SearchError::Recording)?.session);
         }
         Ok(outcome)
+    }
+
+    fn may_be_other_outcome(&self) -> bool {
+        self.verdict != Verdict::Held
+            && self
+                .finding
+                .as_ref()
+                .is_none_or(|finding| finding.diagnosis.violation == Violation::Claim(Kind::Lost))
     }
 
     /// Returns the name of the application.
@@ -437,10 +477,13 @@ impl Outcome {
             let Diagnosis { violation, count, cause, software, library, .. } = diagnosis;
             let kind = match violation {
                 Violation::Check => "check",
+                Violation::Invariant(_) => "invariant",
                 Violation::Claim(kind) => kind.key(),
             };
             json.extend(object(json!({
-                "kind": kind, "count": count, "cause": cause.id(),
+                "kind": kind, "count": count,
+                "invariant": self.invariant,
+                "rows": diagnosis.bad_rows.as_ref().map(|bad| &bad.rows), "cause": cause.id(),
                 "explanation": diagnosis.explanation, "class": Class::of(faults),
                 "fix": diagnosis.fix, "culprit": diagnosis.culprit.map(Culprit::key),
                 "client": library, "faults": faults, "reproduced": reruns.reproduced,

@@ -11,7 +11,7 @@ use super::{Row, Settings, number};
 use crate::baseline::Baseline;
 use crate::call::TableName;
 use crate::claim::Kind;
-use crate::coverage::{Coverage, DeadEnd, Entry, Example, Status, UnknownWrite, round_at};
+use crate::coverage::{Coverage, DeadEnd, Entry, Example, Status, TrialDoubt, round_at};
 use crate::fault::{Class, Fault, Target, describe_all};
 use crate::history::{Destination, describe_duration};
 use crate::model::Role;
@@ -55,7 +55,7 @@ pub fn describe_baseline(baseline: &Baseline) -> String {
     }
     for name in baseline.model.tables_with(Role::State) {
         if let Some(table) = baseline.history.table(name)
-            && baseline.content.compares_table(name)
+            && (baseline.content.compares_table(name) || baseline.model.latest.contains_key(name))
         {
             let name = TableName::parse(name);
             let rows = counted(number(table.rows.len()), name.product.words.row);
@@ -63,14 +63,21 @@ pub fn describe_baseline(baseline: &Baseline) -> String {
         }
     }
     if parts.is_empty() {
-        parts.push("no output that can be judged".into());
+        let text = if baseline.scope.has_invariants() {
+            "outputs that only the invariants judge"
+        } else {
+            "no output that can be judged"
+        };
+        parts.push(text.into());
     }
     let count = baseline.count();
     let mut text = format!("{} give {}", counted(number(count), "input"), parts.join(" and "));
     if baseline.loses_without_faults {
         text += ", but some are missing at times";
     }
-    let without = (0..count).filter(|input| !baseline.has_output(*input)).count();
+    let without = (0..count)
+        .filter(|input| !baseline.history.entity_of(*input).any(|step| baseline.has_output(step)))
+        .count();
     if (1..count).contains(&without) {
         let _ = write!(text, "; {without} have no output");
         if let topics @ [_, ..] = &baseline.topics_without_output()[..] {
@@ -170,7 +177,9 @@ pub fn undecided_by_coverage(coverage: &Coverage) -> Option<Undecided> {
 
 /// Returns a reason if a trial had an unknown write, or inputs ended in a topic of unknown purpose.
 pub fn undecided_by_judgment(coverage: &Coverage) -> Option<Undecided> {
-    if let Some(UnknownWrite { reason, example }) = &coverage.unknown_write {
+    if let Some(TrialDoubt { reason, example }) =
+        coverage.unfinished_rule.as_ref().or(coverage.unknown_write.as_ref())
+    {
         let refused_at = example.trial.history.refused_at;
         let round = refused_at.map_or(example.round, |at| round_at(&example.trial.rounds, at));
         return Some(Undecided {
@@ -230,6 +239,7 @@ pub fn overview(test: &Settings, results: &Results) -> Vec<Row> {
     let coverage = &results.coverage;
     let mut rows = Vec::new();
     rows.extend(results.baseline.as_ref().map(|it| ("normal", describe_baseline(it))));
+    rows.extend(super::invariants::rows(results));
     rows.extend(super::writes::rows(results));
     rows.extend(super::network::rows(test, results));
     rows.extend(super::stores::rows(test, results));

@@ -20,6 +20,8 @@ pub struct Settings {
     pub keep_going: bool,
     pub isolate: bool,
     pub has_check: bool,
+    #[serde(default)]
+    pub invariants: Vec<String>,
     pub origins: Vec<String>,
     pub stores: Vec<String>,
     pub services: Vec<String>,
@@ -42,6 +44,7 @@ impl Settings {
             shard: test.shard,
             keep_going: test.options.keep_going,
             isolate: test.options.isolate,
+            invariants: test.queries.iter().map(|query| query.invariant.name.clone()).collect(),
             has_check: test.spec.check.is_some(),
             origins: test.origins().iter().map(ToString::to_string).collect(),
             stores: test.products().map(|product| product.name.into()).collect(),

@@ -269,6 +269,7 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, Se
         // Without isolation, a store or a stub implies that no topic is an output.
         let may_have_outputs = test.options.isolate
             && test.outputs.is_empty()
+            && !test.has_steps()
             && test.spec.check.is_none()
             && mode.replayed.is_none()
             && kafka.is_none();

@@ -22,8 +22,8 @@ use crate::coverage::Example;
 use crate::dependency::postgres_server;
 use crate::fault_free::expects_fixed_inputs;
 use crate::obstacle::{Failure, instance_conflict, unused_dependency};
-use crate::rules::Rule;
-use crate::spec::Test;
+use crate::rules::names::may_have_state;
+use crate::spec::{Test, Transport};
 use crate::trial::{Context, End, Fatal, Finished, Hint, run_without_faults};
 
 /// The least time by which one of two simultaneous runs may end after the other.
@@ -47,7 +47,7 @@ pub fn lacks_server(run: &Finished) -> bool {
 pub(super) fn shared_files(runs: &[Finished]) -> Option<String> {
     let files = runs.iter().flat_map(|run| &run.observations.files);
     let files: BTreeSet<&PathBuf> =
-        files.filter(|file| !Rule::LogFile.matches(&file.to_string_lossy())).collect();
+        files.filter(|file| may_have_state(&file.to_string_lossy())).collect();
     let first = files.first()?;
     let common = first.ancestors().find(|it| files.iter().all(|file| file.starts_with(it)));
     let common = common.filter(|it| it.components().count() > 2).unwrap_or(first);
@@ -78,13 +78,18 @@ fn untestable_reason(test: &Test, baseline: &Baseline, run: &Finished) -> Option
         return Some(Failure::Rejected(format!("no offset was committed, and {error}")));
     } else if let Some(unused) = unused_dependency(test, run) {
         return Some(Failure::Untestable(unused.to_string()));
-    } else if has_table && test.spec.send_command.is_none() && !calls.any(Call::has_effect) {
+    } else if has_table
+        && !matches!(test.transport, Transport::Command(_))
+        && !calls.any(Call::has_effect)
+    {
         let seen = "tables get tokens, but no statement that writes them was recognized";
         return Some(Failure::Untestable(seen.into()));
     }
-    let is_judged =
-        !baseline.is_check_only() || test.spec.check.is_some() || test.compares_content();
-    (!is_judged && test.has_dependencies()).then_some(Failure::NoTokens)
+    let is_judged = !baseline.is_check_only()
+        || test.spec.check.is_some()
+        || test.compares_content()
+        || baseline.scope.has_invariants();
+    (!is_judged && (test.has_dependencies() || test.has_steps())).then_some(Failure::NoTokens)
 }
 
 /// Returns whether an input has lost a row again, as after a cleanup job.
@@ -97,6 +102,7 @@ fn has_cleaned_up(run: &Finished) -> bool {
 fn may_be_waiting(run: &Finished) -> bool {
     !run.history.clock.is_simulated()
         && !run.history.inputs.is_empty()
+        && run.history.evaluations.violation.is_none()
         && run.observations.exits == 0
         && run.history.logged_errors.rejected_inputs < run.history.inputs.len().min(MANY_REJECTIONS)
 }
@@ -129,16 +135,21 @@ impl Search<'_> {
         let compares_state = self.context.inputs.is_fixed && !self.differ(real, simulated);
         self.waits_long(simulated)
             || compares_state
+            || real.history.rest_failure().is_some()
             || (has_cleaned_up(simulated) && !has_cleaned_up(real))
     }
 
     fn run_twice(&self) -> Result<Vec<Finished>, SearchError> {
         let Context { test, clock, .. } = *self.context;
+        if test.step_layout().wait > test.idle {
+            return self.run_with_clocks(&[clock, clock]);
+        }
         let runs = self.run_with_clocks(&[test.options.clock.unwrap_or(ClockKind::Real), clock])?;
         if let [real, simulated] = &runs[..]
             && real.history.clock != clock
             && simulated.end == End::Settled
             && self.needs_simulated_pair(real, simulated)
+            && real.history.evaluations.violation.is_none()
             && self.has_time()
         {
             return self.run_with_clocks(&[clock, clock]);

@@ -14,7 +14,9 @@ use crate::coverage::{Coverage, Example};
 use crate::diagnosis::Diagnosis;
 use crate::discovery::{TopicChoice, TopicsSeen};
 use crate::fault::Fault;
-use crate::report::{ClassTable, Settings, undecided_by_coverage, undecided_by_judgment};
+use crate::report::{
+    ClassTable, Settings, undecided_by_coverage, undecided_by_judgment, unsatisfied_invariants,
+};
 use crate::scope::Scope;
 use crate::trial::End;
 use crate::trial::Finished;
@@ -154,6 +156,9 @@ impl Results {
         let Some(baseline) = &self.baseline else { return };
         let mut doubts = blind_spots(baseline, &test.claims);
         doubts.append(&mut self.doubts);
+        if self.has_plan {
+            doubts.extend(unsatisfied_invariants(baseline, &self.coverage));
+        }
         doubts.retain(|doubt| self.undecided.iter().all(|known| known.reason != *doubt));
         self.undecided.extend(undecided_by_judgment(&self.coverage));
         self.undecided.extend(doubts.into_iter().map(Undecided::new));

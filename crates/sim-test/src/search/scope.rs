@@ -58,6 +58,7 @@ fn known_causes() -> Vec<Cause> {
         Cause::OF_LONG_WAITS,
         Cause::OF_PRODUCTION,
         Cause::OF_STORES,
+        Cause::OF_ORDERING,
     ];
     groups.concat().into_iter().filter(|cause| *cause != Cause::Unknown).collect()
 }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use seedlog::time::Instant;
 
+use super::balancer::Balancer;
 use super::{Server, Source};
 use crate::cluster::Cluster;
 use crate::history::{History, Observation, Submission};
@@ -20,12 +21,19 @@ pub struct CommandSource<'a> {
     script: Script<'a>,
     inputs: &'a Inputs,
     bursts: VecDeque<Vec<Input>>,
+    balancer: Balancer,
     running: Option<Running<'a>>,
 }
 
 impl<'a> CommandSource<'a> {
-    pub const fn new(script: Script<'a>, inputs: &'a Inputs) -> CommandSource<'a> {
-        CommandSource { script, inputs, bursts: VecDeque::new(), running: None }
+    pub fn new(script: Script<'a>, inputs: &'a Inputs) -> CommandSource<'a> {
+        CommandSource {
+            script,
+            inputs,
+            bursts: VecDeque::new(),
+            balancer: Balancer::default(),
+            running: None,
+        }
     }
 
     fn start(&mut self, inputs: Vec<Input>, now: Instant) -> Result<Running<'a>, ProcessError> {
@@ -68,7 +76,7 @@ impl Source for CommandSource<'_> {
             }
             self.running = None;
         }
-        self.script.parameters.http_port = servers.first().map(|server| server.address.port());
+        self.balancer.update(servers, &mut self.script.parameters);
         if (!servers.is_empty() || !self.script.test.transport.needs_server())
             && let Some(inputs) = self.bursts.pop_front()
         {

@@ -16,7 +16,7 @@ use super::{Server, Source};
 use crate::call::{Access, Operation, Protocol};
 use crate::cluster::Cluster;
 use crate::dependency::response_fields;
-use crate::history::{Destination, Fields, History, Observation, Submission};
+use crate::history::{Destination, History, Observation, Submission};
 use crate::inputs::{Header, Input, Inputs};
 use crate::instance::Instance;
 use crate::process::ProcessError;
@@ -32,11 +32,10 @@ const INVALID_STATUSES: [u16; 3] = [400, 404, 422];
 /// Connects to an instance in its private network.
 pub type Connector = Arc<dyn Fn(&Server) -> Option<TcpStream> + Send + Sync>;
 
-enum Outcome {
+pub(super) enum Outcome {
     NotConnected,
-    Accepted { at: std::time::Instant, fields: Arc<Fields> },
+    Responded { at: std::time::Instant, response: Response },
     Failed(String),
-    Invalid(String),
 }
 
 /// What the thread of a request reports.
@@ -50,16 +49,16 @@ enum Progress {
 }
 
 /// Dropping it closes its connection, which ends its thread.
-struct Request {
-    to: Instance,
-    deadline: Instant,
+pub(super) struct Request {
+    pub to: Instance,
+    pub deadline: Instant,
     has_timed_out: bool,
     stream: Option<Arc<TcpStream>>,
     progress: mpsc::Receiver<Progress>,
 }
 
 impl Request {
-    fn start(
+    pub fn start(
         server: &Server,
         connector: Option<Connector>,
         bytes: Vec<u8>,
@@ -77,7 +76,7 @@ impl Request {
         Request { to, deadline: now + TIMEOUT, has_timed_out: false, stream: None, progress }
     }
 
-    fn poll(&mut self, now: Instant) -> Option<Outcome> {
+    pub fn poll(&mut self, now: Instant) -> Option<Outcome> {
         for progress in self.progress.try_iter() {
             match progress {
                 Progress::Connected(stream) => self.stream = Some(stream),
@@ -136,14 +135,20 @@ impl<'a> HttpSource<'a> {
     }
 }
 
-fn encode(inputs: &Inputs, method: &str, input: &Input, to: SocketAddr) -> Vec<u8> {
+pub(super) fn encode(
+    method: &str,
+    path: Vec<u8>,
+    format: Option<Format>,
+    input: &Input,
+    to: SocketAddr,
+) -> Vec<u8> {
     let escape = |byte: u8| match byte.is_ascii_graphic() {
         true => char::from(byte).to_string(),
         false => format!("%{byte:02X}"),
     };
-    let path: String = inputs.path_of(input).into_iter().map(escape).collect();
+    let path: String = path.into_iter().map(escape).collect();
     let body = input.value.as_deref().filter(|_| method != "GET").unwrap_or_default();
-    let content_type = match (inputs.value_format(), body.trim_ascii_start()) {
+    let content_type = match (format, body.trim_ascii_start()) {
         (Some(Format::Protobuf), _) => "application/x-protobuf",
         (Some(Format::Avro), _) => "application/octet-stream",
         (_, [b'{' | b'[', ..]) => "application/json",
@@ -168,10 +173,42 @@ fn encode(inputs: &Inputs, method: &str, input: &Input, to: SocketAddr) -> Vec<u
 }
 
 /// The final status of a response, and the part of its body that has arrived.
-struct Response {
-    status: u16,
-    headers: Vec<seedlog_proxy::Header>,
-    body: Vec<u8>,
+pub(super) struct Response {
+    pub status: u16,
+    pub headers: Vec<seedlog_proxy::Header>,
+    pub body: Vec<u8>,
+}
+
+impl Response {
+    pub fn describe(&self) -> String {
+        let body = String::from_utf8_lossy(&self.body).replace(char::is_control, " ");
+        let body = body.split_whitespace().collect::<Vec<&str>>().join(" ");
+        let body = &body[..body.floor_char_boundary(300)];
+        format!("got status {} {body}", self.status).trim_end().into()
+    }
+
+    /// Records the IDs that it returns for an input, and returns the result of that input.
+    pub fn submission(
+        &self,
+        history: &mut History,
+        input: Option<usize>,
+        at: Instant,
+        by: Instance,
+    ) -> Submission {
+        if is_invalid(self.status, &self.headers) {
+            return Submission::Invalid { at, by, reason: self.describe() };
+        } else if self.status >= 300 {
+            return Submission::Failed(self.describe());
+        }
+        let fields = response_fields(&self.headers, &self.body);
+        history.observe(Observation::Response {
+            at,
+            route: own_route(),
+            inputs: Vec::from_iter(input),
+            fields,
+        });
+        Submission::Accepted { at, by: Some(by) }
+    }
 }
 
 /// Why a request has no response.
@@ -245,17 +282,10 @@ fn call(
     let _hold = clock.hold();
     let _ = stream.set_read_timeout(Some(BODY_TIMEOUT));
     let _ = stream.take(MAX_RESPONSE.try_into().unwrap_or(0)).read_to_end(&mut body);
-    if status < 300 {
-        if find(&headers, "transfer-encoding").is_some() {
-            body = without_chunks(&body);
-        }
-        return Outcome::Accepted { at: received, fields: response_fields(&headers, &body) };
+    if find(&headers, "transfer-encoding").is_some() {
+        body = without_chunks(&body);
     }
-    let body = String::from_utf8_lossy(&body).replace(char::is_control, " ");
-    let body = body.split_whitespace().collect::<Vec<&str>>().join(" ");
-    let body = &body[..body.floor_char_boundary(300)];
-    let reason = format!("got status {status} {body}").trim_end().into();
-    if is_invalid(status, &headers) { Outcome::Invalid(reason) } else { Outcome::Failed(reason) }
+    Outcome::Responded { at: received, response: Response { status, headers, body } }
 }
 
 fn is_invalid(status: u16, headers: &[seedlog_proxy::Header]) -> bool {
@@ -287,19 +317,14 @@ impl Source for HttpSource<'_> {
                         queue.retry_at = Some(now + RETRY_PAUSE);
                         continue;
                     }
-                    Outcome::Accepted { at, fields } => {
+                    Outcome::Responded { at, response } => {
                         let input = queue.inputs.front().and_then(|input| input.number);
-                        history.observe(Observation::Response {
-                            at: cluster.time_of(at),
-                            route: own_route(),
-                            inputs: Vec::from_iter(input),
-                            fields,
-                        });
-                        history.active = cluster.now();
-                        Submission::Accepted { at: cluster.time_of(at), by: Some(to) }
+                        if response.status < 300 {
+                            history.active = now;
+                        }
+                        response.submission(history, input, cluster.time_of(at), to)
                     }
                     Outcome::Failed(reason) => Submission::Failed(reason),
-                    Outcome::Invalid(reason) => Submission::Invalid { at: now, by: to, reason },
                 };
                 if let Some(number) = queue.inputs.pop_front().and_then(|input| input.number) {
                     history.observe(Observation::Submission { input: number, submission });
@@ -312,7 +337,13 @@ impl Source for HttpSource<'_> {
                 && let Some(input) = queue.inputs.front()
             {
                 let server = &servers[index % servers.len()];
-                let bytes = encode(self.inputs, self.method, input, server.address);
+                let bytes = encode(
+                    self.method,
+                    self.inputs.path_of(input),
+                    self.inputs.value_format(),
+                    input,
+                    server.address,
+                );
                 queue.request =
                     Some(Request::start(server, self.connector.clone(), bytes, &self.clock, now));
             }

@@ -1,7 +1,10 @@
-//! How inputs reach the application: through topics, over `http`, or with a `command`.
+//! How inputs reach the application: through topics, over `http`, or with a `command`. `steps` can
+//! mix them, and a `balancer` keeps the address of the application the same.
 
+mod balancer;
 mod command;
 mod http;
+mod steps;
 
 use std::net::SocketAddr;
 
@@ -9,6 +12,7 @@ use seedlog::time::Instant;
 
 pub use self::command::CommandSource;
 pub use self::http::{Connector, HttpSource};
+pub use self::steps::{StepContext, StepDone, StepRunner, Task};
 use crate::cluster::Cluster;
 use crate::history::History;
 use crate::inputs::Input;
@@ -54,6 +58,8 @@ impl Source for TopicSource {
     }
 
     fn is_done(&self, cluster: &dyn Cluster, history: &History) -> bool {
-        !cluster.is_writing() && history.inputs.last().is_none_or(|it| !it.records.is_empty())
+        !cluster.is_writing()
+            && (history.steps.exist()
+                || history.inputs.last().is_none_or(|it| !it.records.is_empty()))
     }
 }

@@ -8,6 +8,7 @@ use seedlog_sim_run::run::shell_word;
 use serde::Serialize;
 
 use super::error::SpecError;
+use super::steps::StepTable;
 use super::stores::placeholders;
 use super::{Process, SearchOptions, Spec, Test, dotenv, is_url};
 use crate::claim::Kind;
@@ -31,24 +32,25 @@ struct Command<'a> {
 }
 
 /// Returns the commands of a test. `directory` is the working directory of the application.
-fn commands<'a>(spec: &'a mut Spec, directory: &Path) -> Vec<Command<'a>> {
+fn commands<'a>(
+    spec: &'a mut Spec,
+    steps: &'a mut [StepTable],
+    directory: &Path,
+) -> Vec<Command<'a>> {
     let mut all = Vec::new();
     let mut add = |label: &str, syntax, words: &'a mut [String]| {
-        if words.iter().any(|word| !word.is_empty()) {
-            all.push(Command {
-                label: label.into(),
-                words,
-                syntax,
-                is_environment: label.starts_with("env"),
-            });
-        }
+        all.push(Command { label: label.into(), words, syntax, is_environment: false })
     };
+    let environment =
+        |label, words| Command { label, words, syntax: Syntax::Arguments, is_environment: true };
+    let mut environments = Vec::new();
     add("command", Syntax::of_command(&spec.command, directory), &mut spec.command);
     for Process { name, command, env, .. } in &mut spec.process {
         add(&format!("command of {name}"), Syntax::of_command(command, directory), command);
-        add(&format!("env of {name}"), Syntax::Arguments, env);
+        environments.push(environment(format!("env of {name}"), env));
     }
-    add("env", Syntax::Arguments, &mut spec.env);
+    let after_commands = 1 + environments.len();
+    environments.push(environment("env".into(), &mut spec.env));
     add("reset", Syntax::Script, spec.reset.as_mut_slice());
     add("check", Syntax::Script, spec.check.as_mut_slice());
     add("input-command", Syntax::Script, spec.input_command.as_mut_slice());
@@ -70,6 +72,16 @@ fn commands<'a>(spec: &'a mut Spec, directory: &Path) -> Vec<Command<'a>> {
         );
         add(&format!("header of {topic}"), Syntax::Arguments, &mut format.header);
     }
+    for (number, step) in (1..).zip(steps) {
+        add(&format!("command of step {number}"), Syntax::Script, step.command.as_mut_slice());
+        add(&format!("sql of step {number}"), Syntax::Record, step.sql.as_mut_slice());
+        add(&format!("request of step {number}"), Syntax::Arguments, step.request.as_mut_slice());
+        add(&format!("header of step {number}"), Syntax::Arguments, &mut step.header);
+        add(&format!("key of step {number}"), Syntax::Record, step.key.as_mut_slice());
+        add(&format!("value of step {number}"), Syntax::Record, step.value.as_mut_slice());
+    }
+    all.splice(after_commands..after_commands, environments);
+    all.retain(|command| command.words.iter().any(|word| !word.is_empty()));
     all
 }
 
@@ -82,7 +94,7 @@ pub fn find_secrets(
 ) -> Result<Secrets, SpecError> {
     let scanner = Scanner::new(placeholders(spec, options));
     let mut values = Vec::new();
-    for command in commands(&mut spec.clone(), directory) {
+    for command in commands(&mut spec.clone(), &mut options.step.clone(), directory) {
         let found = scanner.find(command.words, command.syntax);
         values.extend(found.into_iter().map(|found| found.secret));
         for name in secrets::variables(command.words) {
@@ -196,7 +208,11 @@ impl Test {
     pub fn commands(&self) -> Vec<String> {
         let scanner = Scanner::new(placeholders(&self.spec, &self.options));
         let mut lines = Vec::new();
-        for command in commands(&mut self.spec.clone(), &self.application_directory) {
+        for command in commands(
+            &mut self.spec.clone(),
+            &mut self.options.step.clone(),
+            &self.application_directory,
+        ) {
             let mut words = scanner.hide(command.words, command.syntax);
             if command.syntax == Syntax::Record {
                 continue;
@@ -205,6 +221,13 @@ impl Test {
             }
             let text = printable(&self.redact(&words.join(" ")));
             lines.push(format!("{}: {text}", command.label));
+        }
+        for (number, step) in (1..).zip(&self.options.step) {
+            lines.extend(
+                step.sql
+                    .iter()
+                    .map(|sql| format!("sql of step {number}: {}", printable(&self.redact(sql)))),
+            );
         }
         lines
     }
@@ -292,7 +315,7 @@ impl Redact for ReplayTable<'_> {
     /// Replaces secrets with references to variables, so that the file still works.
     fn hide(&mut self, _: &Secrets) {
         let mut scanner = Scanner::new(placeholders(&self.spec, &self.options));
-        let mut commands = commands(&mut self.spec, self.directory);
+        let mut commands = commands(&mut self.spec, &mut self.options.step, self.directory);
         // The scanner recognizes a secret by the name before it.
         let password = self.options.scram_password.as_ref();
         let mut password = password.map(|given| format!("{PASSWORD_PREFIX}{given}"));

@@ -42,7 +42,7 @@ pub enum Effect {
 
 /// A `[[test.route]]` table.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
+#[serde(try_from = "RouteTable", into = "RouteTable")]
 pub struct Route {
     /// The service. `None` means all.
     pub http: Option<String>,
@@ -50,11 +50,63 @@ pub struct Route {
     pub request: String,
     pub effect: Option<Effect>,
     pub status: Option<u16>,
+    /// The statuses that inputs get in turn. A request for no input gets `status`.
+    pub statuses: Vec<u16>,
     pub body: Option<String>,
     /// The body of a response with status 200 to a call that has failed, or `elasticsearch`.
     pub failure: Option<String>,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(untagged, expecting = "expected a status such as 201, or a list such as [201, 402]")]
+enum Statuses {
+    One(u16),
+    ByInput(Vec<u16>),
+}
+
+/// A route as a file has it.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+struct RouteTable {
+    http: Option<String>,
+    request: String,
+    effect: Option<Effect>,
+    status: Option<Statuses>,
+    body: Option<String>,
+    failure: Option<String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    headers: BTreeMap<String, String>,
+}
+
+impl TryFrom<RouteTable> for Route {
+    type Error = RouteError;
+
+    fn try_from(table: RouteTable) -> Result<Route, RouteError> {
+        let RouteTable { http, request, effect, status, body, failure, headers } = table;
+        let route = Route { http, request, effect, body, failure, headers, ..Route::default() };
+        Ok(match status {
+            None => route,
+            Some(Statuses::One(status)) => Route { status: Some(status), ..route },
+            Some(Statuses::ByInput(statuses)) => Route {
+                status: Some(*statuses.first().ok_or(RouteError::Status)?),
+                statuses,
+                ..route
+            },
+        })
+    }
+}
+
+impl From<Route> for RouteTable {
+    fn from(route: Route) -> RouteTable {
+        let Route { http, request, effect, status, statuses, body, failure, headers } = route;
+        let status = if statuses.is_empty() {
+            status.map(Statuses::One)
+        } else {
+            Some(Statuses::ByInput(statuses))
+        };
+        RouteTable { http, request, effect, status, body, failure, headers }
+    }
 }
 
 impl Route {
@@ -87,7 +139,12 @@ impl Route {
         } else if self.has_response() && !backends().any(|backend| matches!(backend, Backend::Stub))
         {
             Err(RouteError::NotAStub)
-        } else if self.status.is_some_and(|status| !(200..600).contains(&status)) {
+        } else if self
+            .status
+            .iter()
+            .chain(&self.statuses)
+            .any(|status| !(200..600).contains(status))
+        {
             Err(RouteError::Status)
         } else if self.headers.iter().any(|it| !is_name(it.0) || it.1.contains(char::is_control)) {
             Err(RouteError::Header)

@@ -8,6 +8,8 @@ use seedlog_sim_cluster::scenario;
 use super::MAX_INSTANCES;
 use super::classes::UnknownClass;
 use super::hosts::InvalidHost;
+use super::invariants::InvariantError;
+use super::steps::StepError;
 use super::stores::InvalidStore;
 use crate::history::Name;
 use crate::secrets::UnreadableFile;
@@ -31,6 +33,10 @@ pub enum SpecError {
     Address(#[from] AddressError),
     #[error(transparent)]
     Route(#[from] RouteError),
+    #[error(transparent)]
+    Invariant(#[from] InvariantError),
+    #[error(transparent)]
+    Step(#[from] StepError),
     #[error(transparent)]
     Store(#[from] InvalidStore),
     #[error(transparent)]
@@ -163,7 +169,7 @@ pub enum RouteError {
     UnknownService,
     #[error("the responses of this service come from its URL; set only `effect` or `failure`")]
     NotAStub,
-    #[error("the status must be 200 to 599")]
+    #[error("the status must be 200 to 599, or a list of such numbers")]
     Status,
     #[error("a header needs a name such as Content-Type, and a value of one line")]
     Header,

@@ -12,7 +12,10 @@ use super::{SearchOptions, Spec};
 use crate::claim::Kind;
 
 /// The keys of `[test]` that belong to [`SearchOptions`].
-const OPTION_KEYS: [&str; 20] = [
+const OPTION_KEYS: [&str; 23] = [
+    "one-of",
+    "step",
+    "invariant",
     "ignore-file",
     "ignore-error",
     "env-file",
@@ -85,14 +88,42 @@ pub fn parse(path: &Path, text: &str) -> Result<File, SpecError> {
     let mut cluster = scenario.clone();
     let changed = take_claim(path, &mut cluster, Kind::Changed)?;
     take_claim(path, &mut cluster, Kind::Stuck)?;
-    let options = Root::deserialize(Deserializer::from(root.clone())).map_err(describe)?.test;
+    let mut options: SearchOptions = Root::deserialize(Deserializer::from(root.clone()))
+        .map_err(describe)?
+        .test
+        .unwrap_or_default();
+    let places = |key, main_keys: &[&str]| {
+        lines_of_tables(text, root.get_ref(), key, main_keys)
+            .into_iter()
+            .map(|line| format!("{}:{line}", path.display()))
+    };
+    for (step, place) in options.step.iter_mut().zip(places("step", &["sql"])) {
+        step.place = place;
+    }
+    for (invariant, place) in options
+        .invariant
+        .iter_mut()
+        .zip(places("invariant", &["never", "never-at-rest", "sometimes"]))
+    {
+        invariant.place = place;
+    }
     if let Some(DeValue::Table(test)) = root.get_mut().get_mut("test").map(Spanned::get_mut) {
         for key in OPTION_KEYS {
             test.remove(key);
         }
     }
     let spec = Root::deserialize(Deserializer::from(root)).map_err(describe)?.test;
-    Ok(File { spec, options: options.unwrap_or_default(), scenario, cluster, changed })
+    Ok(File { spec, options, scenario, cluster, changed })
+}
+
+/// Returns the line of each table in an array of `[test]`, or that of its main key.
+fn lines_of_tables(text: &str, root: &DeTable<'_>, key: &str, main_keys: &[&str]) -> Vec<usize> {
+    let tables = root.get("test").and_then(|test| test.get_ref().get(key)?.get_ref().as_array());
+    let lines = tables.into_iter().flat_map(|tables| tables.iter()).map(|table| {
+        let main = main_keys.iter().find_map(|key| table.get_ref().get(*key));
+        line_of(text, main.unwrap_or(table).span().start) + 1
+    });
+    lines.collect()
 }
 
 /// Returns the index of the line that contains a byte.

@@ -181,7 +181,7 @@ impl Transport {
         }
     }
 
-    fn http(route: &str) -> Result<Transport, SpecError> {
+    pub(super) fn http(route: &str) -> Result<Transport, SpecError> {
         let (method, path) = match route.split_whitespace().collect::<Vec<&str>>()[..] {
             [path] => ("POST", path),
             [method, path] => (method, path),

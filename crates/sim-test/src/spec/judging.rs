@@ -45,6 +45,15 @@ impl Test {
             mocks: mocks.map(|service| service.name.to_string()).collect(),
             container_command: self.container_command(),
             has_reset: self.spec.reset.is_some(),
+            invariants: self.queries.iter().map(|query| query.invariant.clone()).collect(),
+            one_of: self.options.one_of.clone(),
+            chosen_statuses: self
+                .spec
+                .route
+                .iter()
+                .flat_map(|route| route.statuses.clone())
+                .filter(|status| *status >= 400)
+                .collect(),
             ignored: Ignored {
                 files: self.options.ignore_file.clone(),
                 errors: self.options.ignore_error.clone(),

@@ -10,9 +10,11 @@ mod error;
 mod file;
 mod format;
 mod hosts;
+mod invariants;
 mod judging;
 mod name;
 mod options;
+mod steps;
 mod stores;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -38,9 +40,11 @@ pub use self::error::{AddressError, SpecError};
 use self::format::TopicFile;
 pub use self::format::{Format, Framing, Transport};
 pub use self::hosts::{Host, HostTarget};
+pub use self::invariants::Query;
 use self::name::{is_name, name_of};
 use self::options::one_or_many;
 pub use self::options::{Process, SearchOptions, Spec};
+pub use self::steps::{EntityStep, Sequence, StepAction};
 pub use self::stores::{StoreChoice, StoreOption};
 use crate::claim::{Claim, Kind};
 use crate::fault::Class;
@@ -132,6 +136,8 @@ pub struct Test {
     /// The routes that have a failure response.
     pub(crate) failing_routes: Vec<Route>,
     pub(crate) transport: Transport,
+    pub(crate) sequences: Vec<Sequence>,
+    pub(crate) queries: Vec<Query>,
     pub(crate) inputs: Vec<Topic>,
     pub(crate) preloads: Vec<Preload>,
     pub outputs: Vec<TopicName>,
@@ -240,12 +246,16 @@ struct Topics {
     preloads: Vec<Preload>,
 }
 
-const fn lacks_inputs(spec: &Spec) -> bool {
-    spec.input.is_empty() && spec.input_http.is_none() && spec.send_command.is_none()
+const fn lacks_inputs(spec: &Spec, options: &SearchOptions) -> bool {
+    options.step.is_empty()
+        && spec.input.is_empty()
+        && spec.input_http.is_none()
+        && spec.send_command.is_none()
 }
 
 fn lacks_outputs(spec: &Spec, options: &SearchOptions) -> bool {
-    spec.output.is_empty()
+    options.step.is_empty()
+        && spec.output.is_empty()
         && spec.check.is_none()
         && spec.http.is_empty()
         && stores::chosen(spec, options).is_empty()
@@ -257,7 +267,7 @@ fn add_topics(
     options: &SearchOptions,
 ) -> Result<Topics, SpecError> {
     let mut topics = Topics::default();
-    for given in &spec.input {
+    for given in &steps::input_topics(spec, &options.step) {
         let topic = add_topic(setup, given)?;
         if topics.inputs.iter().any(|it| it.name == topic.name) {
             return Err(SpecError::RepeatedInput { name: topic.name });
@@ -279,7 +289,7 @@ fn add_topics(
     }
     let declared = setup.scenario().map_err(SpecError::Cluster)?.topics;
     let known: Vec<&str> = declared.iter().map(|topic| &*topic.name).collect();
-    let are_all_known = !lacks_inputs(spec) && !lacks_outputs(spec, options);
+    let are_all_known = !lacks_inputs(spec, options) && !lacks_outputs(spec, options);
     if are_all_known && let Some(name) = spec.formatted_topics().find(|name| !known.contains(name))
     {
         let hint = suggestion(name, &known);
@@ -358,7 +368,7 @@ impl Test {
             spec.fault.iter_mut().flatten().for_each(|fault| fault.process.clone_from(&only.name));
         }
         setup.overrides = [claimed.overrides, spec.set.clone()].concat();
-        let transport = Transport::of(&spec)?;
+        let transport = steps::transport(&spec, &options.step)?;
         let Topics { inputs, outputs, preloads } = add_topics(&mut setup, &spec, &options)?;
         if spec.jobs.is_some_and(|jobs| !(1..=64).contains(&jobs)) {
             return Err(SpecError::Jobs);
@@ -380,6 +390,8 @@ impl Test {
             services: spec.services()?,
             hosts: Vec::new(),
             failing_routes: Vec::new(),
+            sequences: Vec::new(),
+            queries: Vec::new(),
             templates: environment::read_templates(&spec, &options, &directory)?,
             directory,
             application_directory,
@@ -403,6 +415,8 @@ impl Test {
             is_replicated,
         };
         test.add_failing_routes()?;
+        test.add_sequences()?;
+        test.add_queries()?;
         test.hosts = test.parse_hosts()?;
         test.check_waivers()?;
         test.add_file_secrets();
@@ -412,7 +426,7 @@ impl Test {
 
     /// Returns whether no option says where the inputs go.
     pub(crate) const fn lacks_inputs(&self) -> bool {
-        lacks_inputs(&self.spec)
+        lacks_inputs(&self.spec, &self.options)
     }
 
     /// Returns whether no option names a topic, a store, an API or a check for the outputs.
@@ -490,6 +504,14 @@ impl Test {
 
     /// Returns where the inputs come from, such as `orders` or `POST /orders`.
     pub(crate) fn origins(&self) -> Vec<TopicName> {
+        if self.has_steps() {
+            let steps = self
+                .sequences
+                .iter()
+                .flat_map(|sequence| &sequence.steps)
+                .filter(|step| !step.slots.is_empty());
+            return Vec::from_iter(BTreeSet::from_iter(steps.map(|step| step.origin.clone())));
+        }
         match &self.transport {
             // Until the topics are discovered, the inputs are only checked.
             Transport::Kafka if self.inputs.is_empty() => vec!["input".into()],

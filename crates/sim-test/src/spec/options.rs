@@ -7,6 +7,8 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::invariants::InvariantTable;
+use super::steps::StepTable;
 use super::{Format, Framing, Route, StoreOption};
 use crate::clock::ClockKind;
 use crate::fault::Fault;
@@ -55,8 +57,9 @@ pub struct Spec {
     /// faults].
     #[arg(long, value_name = "TIME")]
     pub budget: Option<String>,
-    /// The number of different inputs in each topic. A trial repeats them with new tokens
-    /// [default: 200, or all lines of the file or command].
+    /// The number of different inputs in each topic, or of entities in each sequence of steps. A
+    /// trial repeats them with new tokens [default: 200, all lines of the file or command, or 24
+    /// entities].
     #[arg(long, value_name = "N", help_heading = "Inputs")]
     pub count: Option<usize>,
     /// The value of each input. `{token}` is its unique number, `{uuid}` a UUID with that number,
@@ -312,6 +315,16 @@ pub struct SearchOptions {
     #[arg(long, value_name = "N", help_heading = "Search")]
     #[serde(skip_serializing)]
     pub reruns: Option<NonZeroU8>,
+    /// The groups of outputs of which an input must have exactly one.
+    #[arg(skip)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) one_of: Vec<Vec<String>>,
+    #[arg(skip)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) step: Vec<StepTable>,
+    #[arg(skip)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) invariant: Vec<InvariantTable>,
 }
 
 impl SearchOptions {
@@ -339,7 +352,13 @@ impl SearchOptions {
             clock,
             schedule_seed,
             reruns,
+            one_of,
+            step,
+            invariant,
         } = file;
+        self.one_of = one_of;
+        self.step = step;
+        self.invariant = invariant;
         if self.faults.is_empty() {
             self.faults = faults;
         }

@@ -11,6 +11,7 @@ use crate::fault::InvalidFault;
 use crate::history::Name;
 use crate::inputs::InputError;
 use crate::process::{Peer, ProcessError};
+use crate::queries::BadQuery;
 
 #[derive(Debug)]
 pub enum Stop {
@@ -41,6 +42,7 @@ pub enum Stall {
     NoProgress,
     NeverIdle,
     KeepsExiting,
+    Invariant,
     /// Inputs stay in this table.
     Queued(Name),
     /// This instance tried to commit a transaction that the test had aborted.
@@ -67,6 +69,10 @@ pub enum Fatal {
     Directory { path: PathBuf, source: std::io::Error },
     #[error("reset: the command {0}")]
     Reset(String),
+    #[error("{0}")]
+    Step(String),
+    #[error(transparent)]
+    Query(#[from] Box<BadQuery>),
     #[error(transparent)]
     Clock(#[from] seedlog_clock::Unavailable),
     #[error("--isolate: {0}")]

@@ -77,5 +77,8 @@ pub fn run_for_discovery(
     is_aborted: &dyn Fn() -> bool,
 ) -> Result<Finished, Fatal> {
     let caller = Caller { is_aborted: &|_| is_aborted(), next_job: &|_| None, hint: &|_| {} };
-    drive(context, Purpose::Discovery, &caller)
+    // Its inputs may go to the wrong topics, so the invariants do not apply.
+    let mut test = context.test.clone();
+    test.queries.clear();
+    drive(&Context { test: &test, ..*context }, Purpose::Discovery, &caller)
 }

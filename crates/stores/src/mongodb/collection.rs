@@ -92,14 +92,26 @@ impl Collection {
             if self.initial.documents.len() <= MAX_INITIAL_ROWS {
                 self.add_unchanged_rows(now);
             }
-            let mut rows = Vec::from_iter(self.rows.values().cloned());
-            for row in &mut rows {
-                row.values.resize(self.columns.len(), None);
-            }
-            let columns = self.columns.clone();
-            self.table = Some(Arc::new(Table { name: self.name.clone(), columns, rows }));
+            self.table = Some(self.table_of_rows());
         }
         self.table.clone()
+    }
+
+    /// Returns a table with every document.
+    pub fn whole_table(&mut self, now: SystemTime) -> Arc<Table> {
+        let rows = self.rows.clone();
+        self.add_unchanged_rows(now);
+        let table = self.table_of_rows();
+        self.rows = rows;
+        table
+    }
+
+    fn table_of_rows(&self) -> Arc<Table> {
+        let mut rows = Vec::from_iter(self.rows.values().cloned());
+        for row in &mut rows {
+            row.values.resize(self.columns.len(), None);
+        }
+        Arc::new(Table { name: self.name.clone(), columns: self.columns.clone(), rows })
     }
 
     fn add_unchanged_rows(&mut self, now: SystemTime) {

@@ -101,6 +101,17 @@ impl OplogReader {
         Ok(Some(Snapshot::new(tables.collect())))
     }
 
+    pub fn read_all(&mut self) -> Result<Option<Snapshot>, ClientError> {
+        self.next_poll = self.clock.now();
+        if self.read()?.is_none() {
+            return Ok(None);
+        }
+        let now = self.clock.system_time();
+        Ok(Some(Snapshot::new(
+            self.collections.values_mut().map(|collection| collection.whole_table(now)).collect(),
+        )))
+    }
+
     fn read_changes(&mut self) -> Result<(), ClientError> {
         let projection = document!("ts" => 1, "op" => 1, "ns" => 1, "o" => 1, "o2._id" => 1);
         let filter = document!("ts" => document!("$gt" => self.position.clone()));

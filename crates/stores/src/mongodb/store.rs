@@ -12,7 +12,7 @@ use seedlog_proxy::Framing;
 use seedlog_scram::Passwords;
 use seedlog_supervisor::ServerProcess;
 
-use super::client::Client;
+use super::client::{Client, ClientError};
 use super::databases::{Databases, Template};
 use super::file;
 use super::framing::MongoFraming;
@@ -82,17 +82,23 @@ struct TrialServer {
     reader: OplogReader,
 }
 
+fn read_failure(error: ClientError) -> StoreError {
+    StoreError::new(StoreErrorKind::Read, "cannot read from MongoDB").with_source(error)
+}
+
 impl Reader for TrialServer {
     fn read(&mut self) -> Result<Option<Snapshot>, StoreError> {
-        self.reader.read().map_err(|error| {
-            StoreError::new(StoreErrorKind::Read, "cannot read from MongoDB").with_source(error)
-        })
+        self.reader.read().map_err(read_failure)
     }
 }
 
 impl TrialStore for TrialServer {
     fn framing(&self) -> Arc<dyn Framing> {
         Arc::new(MongoFraming::new(address(&self.data), self.databases.clone()))
+    }
+
+    fn read_all(&mut self) -> Result<Option<Snapshot>, StoreError> {
+        self.reader.read_all().map_err(read_failure)
     }
 
     fn placeholders(&self) -> Placeholders {

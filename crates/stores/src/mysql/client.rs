@@ -91,7 +91,7 @@ impl Client {
         Ok(texts)
     }
 
-    fn run(&mut self, sql: &str, rows: &mut Rows) -> Result<Completion, ClientError> {
+    pub fn run(&mut self, sql: &str, rows: &mut dyn Receiver) -> Result<Completion, ClientError> {
         let _wait = self.clock.await_server();
         self.server.send_request(&request(command::QUERY, sql.as_bytes()))?;
         Ok(read_results(&mut self.server, rows)??)

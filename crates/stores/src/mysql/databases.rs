@@ -61,6 +61,11 @@ impl Databases {
         Ok(cached.insert(Arc::new(catalog)).clone())
     }
 
+    /// Returns the database with the tables of the file.
+    pub fn main(&self) -> String {
+        lock(&self.names).main.clone()
+    }
+
     pub fn invalidate_catalog(&self) {
         *lock(&self.catalog) = None;
     }

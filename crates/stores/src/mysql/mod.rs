@@ -20,6 +20,7 @@ mod reader;
 mod rows;
 mod sequences;
 mod server;
+mod session;
 mod statement;
 mod store;
 #[cfg(test)]

@@ -10,9 +10,9 @@ use super::databases::Databases;
 use crate::snapshot::{Snapshot, Table};
 
 /// A lock wait timeout and a deadlock.
-const LOCK_ERRORS: [u16; 2] = [1205, 1213];
+pub const LOCK_ERRORS: [u16; 2] = [1205, 1213];
 /// An unknown database, column or table, and a table that was rebuilt after the snapshot began.
-const SCHEMA_ERRORS: [u16; 4] = [1049, 1054, 1146, 1412];
+pub const SCHEMA_ERRORS: [u16; 4] = [1049, 1054, 1146, 1412];
 
 #[derive(Default)]
 pub struct TableReader {

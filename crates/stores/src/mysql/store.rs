@@ -21,6 +21,8 @@ use super::programs::Programs;
 use super::reader::TableReader;
 use super::sequences::advance_all;
 use super::server::{Launcher, address, exit_reason, start_failure};
+use super::session::Session;
+use crate::SqlSession;
 use crate::error::{StoreError, StoreErrorKind};
 use crate::snapshot::{Reader, Snapshot};
 use crate::store::{Facts, InitialData, Placeholders, Settings, Store, TrialStore};
@@ -121,6 +123,10 @@ impl Reader for TrialServer {
 impl TrialStore for TrialServer {
     fn framing(&self) -> Arc<dyn Framing> {
         self.databases.clone()
+    }
+
+    fn sql_session(&self) -> Option<Box<dyn SqlSession>> {
+        Some(Box::new(Session::new(self.databases.clone())))
     }
 
     fn placeholders(&self) -> Placeholders {

@@ -77,7 +77,8 @@ fn apply_directly(content: &mut Content, command: &Command) -> bool {
             content.remove(command.argument(2), limit.map_or(usize::MAX, isize::unsigned_abs));
         }
         "PERSIST" => content.expiry = None,
-        _ => return command.is_retention(),
+        _ if command.is_retention() => content.is_trimmed = true,
+        _ => return false,
     }
     true
 }
@@ -212,6 +213,11 @@ impl Keyspace {
     }
 
     fn read_key(&mut self, key: &Key) -> io::Result<()> {
+        *self.content(key) = self.fetch(key)?;
+        Ok(())
+    }
+
+    fn fetch(&mut self, key: &Key) -> io::Result<Content> {
         self.client.select(key.database)?;
         let name = key.name.as_slice();
         let mut content = Content { expiry: self.content(key).expiry, ..Content::default() };
@@ -235,8 +241,7 @@ impl Keyspace {
             b"ReJSON-RL" => content.add(Kind::String, &self.query("JSON.GET", &[name])?),
             _ => content.add(Kind::String, &self.query("DUMP", &[name])?),
         }
-        *self.content(key) = content;
-        Ok(())
+        Ok(content)
     }
 
     /// Returns the tables that differ from the initial ones.
@@ -255,6 +260,27 @@ impl Keyspace {
             }
         }
         Ok(self.groups.values().filter_map(|group| group.current.clone()).collect())
+    }
+
+    /// Returns the tables of all keys that the server has, without what has expired or was trimmed.
+    pub fn live_tables(&mut self) -> io::Result<Vec<Arc<Table>>> {
+        let stale = std::mem::take(&mut self.stale);
+        self.find_keys()?;
+        let mut groups: BTreeMap<String, BTreeMap<Vec<u8>, Content>> = BTreeMap::new();
+        for key in std::mem::replace(&mut self.stale, stale) {
+            if self.stale.remove(&key) {
+                self.read_key(&key)?;
+            }
+            let mut content = self.content(&key).clone();
+            if content.kind != Kind::String && (content.is_trimmed || content.expiry.is_some()) {
+                content = self.fetch(&key)?;
+            }
+            groups
+                .entry(pattern::of_key(key.database, &key.name))
+                .or_default()
+                .insert(key.name, content);
+        }
+        Ok(groups.iter().map(|(pattern, keys)| Arc::new(table_of(pattern, keys))).collect())
     }
 
     /// Declares the current data to be the initial data.

@@ -19,7 +19,9 @@ use super::client::Client;
 use super::command::Command;
 use super::connection::{REMOTE_COMMANDS, RedisFraming, rewritten};
 use super::journal::Located;
+use super::keyspace::Keyspace;
 use super::tracker::Tracker;
+use crate::Table;
 use crate::error::{StoreError, StoreErrorKind};
 use crate::snapshot::{Reader, Snapshot};
 use crate::store::{InitialData, Placeholders, Settings, Store, TrialStore};
@@ -223,10 +225,19 @@ struct RedisTrial {
 
 impl Reader for RedisTrial {
     fn read(&mut self) -> Result<Option<Snapshot>, StoreError> {
+        self.read_with(Keyspace::tables)
+    }
+}
+
+impl RedisTrial {
+    fn read_with(
+        &self,
+        read: fn(&mut Keyspace) -> io::Result<Vec<Arc<Table>>>,
+    ) -> Result<Option<Snapshot>, StoreError> {
         let _hold = self.clock.hold();
         for _ in 0..LOCK_ATTEMPTS {
             if let Ok(mut tracker) = self.framing.tracker.try_lock() {
-                let tables = tracker.apply_journal(&[]).and_then(|_| tracker.keyspace.tables());
+                let tables = tracker.apply_journal(&[]).and_then(|_| read(&mut tracker.keyspace));
                 return tables.map(|tables| Some(Snapshot::new(tables))).map_err(|error| {
                     StoreError::new(StoreErrorKind::Read, "cannot read Redis").with_source(error)
                 });
@@ -240,6 +251,10 @@ impl Reader for RedisTrial {
 impl TrialStore for RedisTrial {
     fn framing(&self) -> Arc<dyn Framing> {
         self.framing.clone()
+    }
+
+    fn read_all(&mut self) -> Result<Option<Snapshot>, StoreError> {
+        self.read_with(Keyspace::live_tables)
     }
 
     fn placeholders(&self) -> Placeholders {

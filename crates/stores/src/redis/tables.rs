@@ -28,7 +28,7 @@ pub enum Kind {
     Stream,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Member {
     /// A value, a score, or the names and values of a stream's entry.
     pub values: Vec<Vec<u8>>,
@@ -37,11 +37,13 @@ pub struct Member {
 }
 
 /// The content of one key.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Content {
     pub kind: Kind,
     pub members: BTreeMap<Vec<u8>, Member>,
     pub expiry: Option<Duration>,
+    /// Whether it may have members that the server has removed.
+    pub is_trimmed: bool,
 }
 
 impl Content {

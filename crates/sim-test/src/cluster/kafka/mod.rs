@@ -33,7 +33,10 @@ use super::log::{LogReader, LogUpdate};
 use super::producer::{CLIENT, Call, InputProducer, Recipient, TRANSACTIONAL_ID, commit_at_start};
 use super::recorder::{Recorder, add_software};
 use super::status::{Lookups, record_lookup};
-use super::{Cluster, ClusterError, ClusterStatus, Firing, OpenTransaction, session_timeout};
+use super::{
+    Cluster, ClusterError, ClusterStatus, CommittedRecords, Firing, OpenTransaction,
+    session_timeout,
+};
 use crate::event::EventKind;
 use crate::history::{History, Name, Partition, Reader};
 use crate::inputs::{Input, Inputs};
@@ -431,6 +434,10 @@ impl Cluster for KafkaCluster<'_> {
 
     fn apply(&mut self, control: &Control) {
         self.attempt(|cluster| cluster.control(control));
+    }
+
+    fn committed(&mut self) -> &mut CommittedRecords {
+        &mut self.logs.committed
     }
 
     fn times_fired(&self, rule: &str) -> u64 {

@@ -64,7 +64,9 @@ impl Copies {
 fn affected(baseline: &Baseline, trial: &Finished, violation: Violation) -> BTreeSet<usize> {
     let judgment = judge(baseline, &trial.history, 0, trial.settled);
     match violation {
+        Violation::Claim(Kind::Duplicated) if !judgment.forbidden.is_empty() => BTreeSet::new(),
         Violation::Claim(kind) => judgment.of(kind).map(|problem| problem.input).collect(),
+        Violation::Invariant(_) => BTreeSet::new(),
         Violation::Check => {
             let last = trial.history.inputs.len().checked_sub(1);
             last.filter(|_| judgment.has_check_failed).into_iter().collect()
@@ -148,7 +150,7 @@ impl Doubtful {
                 has_many_inputs(faults) && calls.any(|call| call.at >= history.inputs[last].written)
             }
             Violation::Check => has_many_inputs(faults) && is_unexplained,
-            Violation::Claim(Kind::Reordered | Kind::Changed) => false,
+            Violation::Invariant(_) | Violation::Claim(Kind::Reordered | Kind::Changed) => false,
         };
         let may_be_rate_limited = violation == Violation::Claim(Kind::Lost)
             && matches!(diagnosis.cause, Cause::Unknown | Cause::FetchedAndDropped)
@@ -179,7 +181,7 @@ impl Doubtful {
     fn undecided(&self, observation: &str, example: Option<Example>) -> Undecided {
         let alternative = match self.violation {
             Violation::Claim(kind) => format!("those inputs are {}", kind.key()),
-            Violation::Check => "the check has found a failure".into(),
+            Violation::Invariant(_) | Violation::Check => "the check has found a failure".into(),
         };
         let reason = format!(
             "{observation}; if a stock, a balance or a quota runs out, start with a larger one; \

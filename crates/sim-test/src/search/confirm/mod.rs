@@ -387,6 +387,9 @@ impl Search<'_> {
         {
             best = best.or_better(self.attempt(baseline, &faults, &suspect, CONFIRMING)?);
         }
+        if baseline.history.steps.exist() && best.is_reliable() {
+            best = self.with_fewer_entities(baseline, best)?;
+        }
         let found_after = suspect.found_after;
         let waited = trial.idle;
         if best.failures.is_empty() {
@@ -408,6 +411,31 @@ impl Search<'_> {
         }
         let finding = finding(best, found_after);
         Ok(Finding { waited: waited.max(finding.waited), ..finding })
+    }
+
+    /// Moves a single fault to the first entities of its trial, if it fails there in the same way.
+    fn with_fewer_entities(
+        &self,
+        baseline: &Baseline,
+        best: Attempt,
+    ) -> Result<Attempt, SearchError> {
+        let [fault @ Fault { after_inputs: 2.., .. }] = &best.faults[..] else { return Ok(best) };
+        let earliest = [Fault { after_inputs: 1, last: true, ..fault.clone() }];
+        let suspect = &best.failures[0];
+        let is_same = |attempt: &Attempt| {
+            attempt.is_reliable()
+                && attempt
+                    .failures
+                    .iter()
+                    .all(|failure| failure.diagnosis.cause == suspect.diagnosis.cause)
+        };
+        if earliest[0].parse().is_err()
+            || !is_same(&self.attempt_once(baseline, &earliest, suspect, REDUCING)?)
+        {
+            return Ok(best);
+        }
+        let attempt = self.attempt(baseline, &earliest, suspect, CONFIRMING)?;
+        Ok(if is_same(&attempt) { attempt } else { best })
     }
 
     /// Fails if a finding may be due to a key or a lease that had not expired in an outside server.
@@ -491,7 +519,10 @@ fn simplifications(baseline: &Baseline, faults: &[Fault], cause: Cause) -> Vec<V
     let is_unknown = cause == Cause::Unknown;
     match faults {
         // Several instances may race without any fault.
-        [first, ..] if cause == Cause::LostUpdate && !first.action.adds_instance() => {
+        [first, ..]
+            if matches!(cause, Cause::LostUpdate | Cause::CheckThenAct)
+                && !first.action.adds_instance() =>
+        {
             vec![Vec::new()]
         }
         // Without a delay of the output, the kill comes before its acknowledgment only by luck.

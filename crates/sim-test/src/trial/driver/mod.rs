@@ -11,6 +11,7 @@ mod networks;
 mod policy;
 mod router;
 mod skipping;
+mod user_rules;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -43,12 +44,15 @@ use crate::obstacle::failed_login;
 use crate::process::{
     COMMAND_TIMEOUT, Group, Parameters, Peer, Script, UserPostgres, Workspace, describe, lock,
 };
+use crate::queries::{Checker, KnownColumns, Occasion};
 use crate::sink::{Sink, write_inputs};
-use crate::source::{CommandSource, HttpSource, Source, TopicSource};
+use crate::source::{CommandSource, HttpSource, Source, StepRunner, TopicSource};
 use crate::spec::{Test, Transport};
 
 /// The longest time between two looks at the processes and the logs.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The same while a commit may wait for the queries of invariants.
+const QUERY_INTERVAL: Duration = Duration::from_millis(1);
 /// The least time between two runs, so that a field with whole seconds differs between them.
 const STAGGER: Duration = Duration::from_millis(1_200);
 /// With the simulated clock, every other such run starts this much later. A field with the minute
@@ -64,6 +68,7 @@ const TRACE_VARIABLE: &str = "SEEDLOG_TRACE";
 #[derive(Default)]
 pub struct Shared {
     finished: AtomicUsize,
+    known_columns: KnownColumns,
     /// The servers that `--check` connects to. The application may use them too.
     checked_servers: Mutex<Vec<Peer>>,
     /// The distinct lines to show while trials run.
@@ -143,6 +148,7 @@ impl<'a> Context<'a> {
     ) -> Result<Box<dyn Source + 'a>, Fatal> {
         let clock = &parameters.clock;
         Ok(match &self.test.transport {
+            _ if self.test.has_steps() => Box::new(TopicSource),
             Transport::Kafka => Box::new(TopicSource),
             Transport::Http { method, .. } => {
                 let connector = router.map(TrialRouter::connector);
@@ -221,6 +227,8 @@ struct Driver<'a> {
     instances: Instances<'a>,
     reset: Option<Reset<'a>>,
     source: Box<dyn Source + 'a>,
+    steps: Option<StepRunner<'a>>,
+    checker: Option<Checker<'a>>,
     sink: Option<Sink<'a>>,
     cluster: Box<dyn Cluster + 'a>,
     registry: RegistryServer,
@@ -375,8 +383,16 @@ impl<'a> Driver<'a> {
         });
         let policy = Arc::new(Policy::new(context));
         let gate = Gate::new(&clock, router.is_none().then(|| policy.clone()));
+        let script = test
+            .has_steps()
+            .then(|| context.script("", &parameters, clock.clone(), router.as_ref()))
+            .transpose()?;
+        let connector = router.as_ref().map(TrialRouter::connector);
         Ok(Driver {
             context,
+            steps: script
+                .map(|script| StepRunner::new(script, inputs, connector, trial.job().is_some())),
+            checker: None,
             caller,
             deadline: Some(Instant::ZERO),
             starting,
@@ -413,6 +429,7 @@ impl<'a> Driver<'a> {
             self.record()?;
             self.poll_commands()?;
             self.handle(Event::Polled(Box::new(self.status(firings))))?;
+            self.poll_steps();
             if self.trial.job().is_none() {
                 self.instances.observe();
                 self.trial.history_mut().logged_errors = self.instances.logged_errors();
@@ -443,6 +460,9 @@ impl<'a> Driver<'a> {
         let check = self.sink.as_ref().and_then(|sink| sink.running.as_ref());
         scripts.extend(check.map(|(_, group)| ("--check", group)));
         scripts.extend(self.source.command().map(|group| ("--send-command", group)));
+        scripts.extend(
+            self.steps.iter().flat_map(StepRunner::commands).map(|group| ("a step", group)),
+        );
         if scripts.is_empty() && self.clock.is_traced() {
             return Ok(Duration::MAX);
         }
@@ -450,9 +470,14 @@ impl<'a> Driver<'a> {
     }
 
     /// Lets the application run until some time, or until a rule fires.
-    fn serve(&mut self, until: Instant) -> Result<Vec<Firing>, Fatal> {
+    fn serve(&mut self, until: Instant) -> Result<Vec<Firing>, Stop> {
         loop {
-            let pause = self.poll_guard()?;
+            self.release_commits()?;
+            let pause = self.poll_guard()?.min(if self.checker.is_some() {
+                QUERY_INTERVAL
+            } else {
+                POLL_INTERVAL
+            });
             let history = self.trial.history_mut();
             let longest = until.since(self.cluster.now()).min(pause);
             let mut firings = self.cluster.poll(history, longest);
@@ -478,10 +503,12 @@ impl<'a> Driver<'a> {
         } else if !self.instances.gate.undeclared().is_empty() {
             return Err(Stall::NoProgress.into());
         }
+        self.poll_queries()?;
         self.poll_source_and_tables()
     }
 
     fn poll_source_and_tables(&mut self) -> Result<(), Stop> {
+        self.poll_steps();
         let servers = self.trial.servers();
         let history = self.trial.history_mut();
         self.source.poll(&*self.cluster, history, &servers).map_err(Fatal::Command)?;
@@ -492,6 +519,9 @@ impl<'a> Driver<'a> {
     fn poll_commands(&mut self) -> Result<(), Stop> {
         let mut events = self.instances.poll();
         events.extend(self.poll_reset()?);
+        events.extend(
+            self.steps.iter_mut().flat_map(|steps| steps.finished.drain(..)).map(Event::StepDone),
+        );
         if let Some(sink) = &mut self.sink {
             events.extend(sink.poll().map_err(Fatal::Store)?.map(Event::SinkRead));
         }
@@ -527,7 +557,8 @@ impl<'a> Driver<'a> {
             firings,
             times_fired: rules.map(|rule| (rule.clone(), self.cluster.times_fired(rule))).collect(),
             cluster: self.cluster.status(),
-            is_sending: !self.source.is_done(&*self.cluster, self.trial.history()),
+            is_sending: !self.source.is_done(&*self.cluster, self.trial.history())
+                || !self.steps.iter().all(StepRunner::is_done),
             has_calls_in_flight: self.proxies.is_busy(),
             tables_read_at: self.stores.read_at,
             registry_failures: self.registry.traffic().failed,
@@ -570,6 +601,12 @@ impl<'a> Driver<'a> {
             Action::ExpireTransaction(open) => self.cluster.expire_transaction(history, open),
             Action::PrepareInputs => results.extend(self.prepare_inputs()?),
             Action::Send(inputs) => self.source.send(&mut *self.cluster, inputs),
+            Action::RunStep(task) => {
+                if let Some(steps) = &mut self.steps {
+                    steps.add(task);
+                }
+            }
+            Action::CheckInvariants => self.run_queries(Occasion::Rest)?,
             Action::ReadSink(inputs) => {
                 if let Some(sink) = &mut self.sink {
                     sink.begin_read(inputs).map_err(Fatal::Command)?;
@@ -612,6 +649,7 @@ impl<'a> Driver<'a> {
         })?;
         // Only a later read shows what has survived.
         self.cluster.catch_up();
+        self.invalidate_queries();
         self.trial.history_mut().active = self.cluster.now();
         Ok(())
     }
@@ -630,6 +668,7 @@ impl<'a> Driver<'a> {
         *last = Some(RealInstant::now());
         drop(last);
         self.stores.prepare(self.trial.history_mut()).map_err(Stall::from)?;
+        self.start_queries()?;
         self.starting = None;
         Ok(Some(Event::InputsAllowed))
     }
@@ -652,6 +691,7 @@ impl<'a> Driver<'a> {
     /// Ends the processes, and returns what was recorded.
     fn finish(mut self, stop: Option<Stop>) -> Result<Finished, Fatal> {
         let bypass = self.guard.check(&self.instances);
+        let queries = self.finish_queries(stop.as_ref());
         if self.trial.job().is_none() {
             self.trial.history_mut().input_errors = self.instances.input_errors();
         }
@@ -664,6 +704,7 @@ impl<'a> Driver<'a> {
         // Harm to the user's systems comes before any failure that may follow from it.
         self.proxies.check_original(postgres_server(self.context.stores))?;
         bypass?;
+        queries?;
         let traffic = self.registry.traffic();
         history.registry_requests = traffic.requests;
         let mut observations = self.instances.observations;

@@ -116,9 +116,16 @@ impl Driver<'_> {
         let real_start = RealInstant::now();
         let before = self.progress();
         let mut until = deadline.min(self.source.deadline().unwrap_or(deadline));
+        if let Some(steps) = &self.steps {
+            let soon = (!steps.finished.is_empty()).then_some(started + POLL_INTERVAL);
+            until = steps.deadline().into_iter().chain(soon).fold(until, Instant::min);
+        }
         let mut firings = Vec::new();
         loop {
-            let idle = self.clock.idle();
+            let mut idle = self.clock.idle();
+            if self.release_commits()? {
+                idle = None;
+            }
             firings.extend(self.proxies.poll(self.trial.history_mut(), self.cluster.now()));
             if self.progress() != before || self.runs_script() {
                 self.skipping.short_timers = 0;
@@ -219,7 +226,9 @@ impl Driver<'_> {
             {
                 let speed = skipped.as_micros() / cost.as_micros().max(1);
                 self.skipping.idle_speed = Some(u32::try_from(speed).unwrap_or(u32::MAX));
-                *self.trial.history_mut() = history;
+                if self.trial.history().evaluations.violation.is_none() {
+                    *self.trial.history_mut() = history;
+                }
                 return Ok(());
             }
         }

@@ -7,6 +7,7 @@ use seedlog_sim_live::Control;
 use tracing::debug;
 
 use super::clock::{Clock, Speed, WaitStart};
+use super::entities::Entities;
 use super::expiry::Timeouts;
 use super::io::{Action, Status};
 use super::load::WorkTime;
@@ -25,6 +26,7 @@ use crate::trial::error::{Fatal, Stall};
 use crate::trial::record::{End, Finished};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(150);
+const REPAIR_TIME: Duration = Duration::from_secs(1);
 const MAX_CHECK_INTERVAL: Duration = Duration::from_mins(2);
 /// Half of the shortest time after which an application counts as stalled.
 const MAX_SCAN_INTERVAL: Duration = Duration::from_secs(5);
@@ -80,6 +82,9 @@ pub struct App<'a> {
     pub timeouts: Timeouts,
     pub progress: Progress,
     pub records: RecordFaults,
+    pub entities: Entities,
+    /// When the queries of the invariants were last asked for.
+    pub queried_at: Instant,
     pub work_time: Option<WorkTime>,
     /// Whether the trial waits for something that skipping does not bring nearer.
     pub needs_real_time: bool,
@@ -102,6 +107,7 @@ fn new_history(setup: Setup<'_>, baseline: Option<&Baseline>) -> History {
         schedule: setup.schedule,
         has_outside_server: !setup.test.outside_servers().is_empty(),
         is_fixed: setup.inputs.is_fixed,
+        steps: setup.test.step_layout(),
         preloaded: setup.test.preloads.iter().map(|preload| preload.topic.name.clone()).collect(),
         ..Observed::default()
     };
@@ -135,6 +141,8 @@ impl<'a> App<'a> {
             timeouts: Timeouts::default(),
             progress: Progress::default(),
             records: RecordFaults::default(),
+            entities: Entities::default(),
+            queried_at: Instant::ZERO,
             work_time: None,
             needs_real_time: false,
             supervisor: Supervisor::default(),
@@ -207,6 +215,12 @@ impl<'a> App<'a> {
         self.clock.record_progress();
     }
 
+    /// Returns whether an invariant is violated, and the handler has had time for its next write.
+    pub fn is_invariant_violated(&mut self) -> bool {
+        let Some(rows) = &self.history.observed.evaluations.violation else { return false };
+        rows.repaired_at.is_some() || self.clock.has_reached(rows.at + REPAIR_TIME)
+    }
+
     pub fn add_event(&mut self, instance: &Instance, kind: EventKind) {
         debug!(%instance, event = ?kind);
         self.history.add_event(self.now(), instance, kind);
@@ -230,7 +244,15 @@ impl<'a> App<'a> {
 
     /// Does the same with records of at least some size.
     pub fn write_padded(&mut self, count: usize, bytes: usize) -> Result<(), Fatal> {
+        let first = self.history.inputs.len();
         let records = self.add_inputs(count, bytes)?;
+        if self.test.has_steps() {
+            return self.begin_entities(first..self.history.inputs.len(), bytes);
+        }
+        self.send_with_faults(records)
+    }
+
+    pub fn send_with_faults(&mut self, records: Vec<Input>) -> Result<(), Fatal> {
         if !records.is_empty() {
             let records = self.apply_record_faults(records)?;
             self.send(records);
@@ -255,7 +277,12 @@ impl<'a> App<'a> {
             let key = record.key.as_ref().map(|key| key.escape_ascii().to_string().into());
             let partition = record.partition.clone();
             self.history.observe(Observation::Input { at: self.now(), key, partition });
-            if self.test.transport != Transport::Kafka {
+            let is_record = if self.test.has_steps() {
+                self.test.is_input(&record.partition.topic)
+            } else {
+                self.test.transport == Transport::Kafka
+            };
+            if !is_record {
                 self.history.observe(Observation::Submission {
                     input: number,
                     submission: Submission::Pending,
@@ -303,6 +330,10 @@ impl<'a> App<'a> {
         if self.test.has_stores() {
             self.actions.push(Action::ReadTables { pause });
         }
+        if !self.test.queries.is_empty() && now >= self.queried_at + pause {
+            self.queried_at = now;
+            self.actions.push(Action::CheckInvariants);
+        }
         let is_due = self.history.checks.last().is_none_or(|last| now >= last.ended + pause);
         if self.has_sink() && self.check.is_none() && is_due {
             self.actions.push(Action::ReadSink(self.history.arrived_inputs()));
@@ -340,6 +371,9 @@ impl<'a> App<'a> {
         if self.test.has_stores() {
             read_at = read_at.min(self.status.tables_read_at?);
         }
+        if !self.test.queries.is_empty() && self.are_inputs_allowed {
+            read_at = read_at.min(self.history.evaluations.at_rest.as_ref()?.at);
+        }
         Some(read_at)
     }
 
@@ -370,7 +404,7 @@ impl Bursts {
     /// Writes a burst if one is due. Returns whether the interval after the last is over.
     pub fn poll(&mut self, app: &mut App<'_>) -> Result<bool, Fatal> {
         let left = self.end.saturating_sub(app.history.inputs.len());
-        if left > 0 && self.is_due(app) {
+        if left > 0 && app.history.evaluations.violation.is_none() && self.is_due(app) {
             app.write(left.min(self.pace.burst))?;
             self.last = Some(app.clock.start_wait());
         }

@@ -162,6 +162,11 @@ impl Clock {
         self.stalled_since.elapsed = self.counted.elapsed;
     }
 
+    /// Does the same for a wait that the test itself makes, also in real time.
+    pub const fn excuse_wait(&mut self) {
+        self.stalled_since = self.start_wait();
+    }
+
     pub const fn stalled_since(&self) -> WaitStart {
         self.stalled_since
     }

@@ -49,7 +49,9 @@ impl Drain {
             return None;
         }
         // Only a commit shows that an application without tokens has finished an input.
-        if !app.is_caught_up(judges_totals(baseline) && !app.history.offsets.is_empty()) {
+        let awaits_commits = judges_totals(baseline)
+            || (baseline.scope.has_invariants() && app.clock.idle() < app.limits.hold);
+        if !app.is_caught_up(awaits_commits && !app.history.offsets.is_empty()) {
             return None;
         }
         app.read_sink();
@@ -97,6 +99,7 @@ impl Drain {
 /// Returns whether further outputs could change a judgment for the better.
 fn is_incomplete(judgment: &Judgment) -> bool {
     judgment.has_check_failed
+        || judgment.violated_invariant.is_some()
         || judgment.is_check_unknown
         || judgment.has_wrong_state()
         || judgment.of(Kind::Lost).next().is_some()
@@ -119,7 +122,11 @@ fn judges_totals(baseline: &Baseline) -> bool {
 fn required_idle_time(app: &App<'_>, baseline: &Baseline, judgment: &Judgment) -> Duration {
     let App { test, limits, .. } = app;
     let mut lost = judgment.of(Kind::Lost).filter(|loss| loss.input >= app.settled).peekable();
-    if judgment.has_check_failed || judgment.is_check_unknown || judgment.has_wrong_state() {
+    if judgment.has_check_failed
+        || judgment.violated_invariant.is_some()
+        || judgment.is_check_unknown
+        || judgment.has_wrong_state()
+    {
         return limits.long;
     } else if lost.peek().is_none() {
         return if judges_totals(baseline) { limits.quiet } else { Duration::ZERO };

@@ -14,6 +14,7 @@ use crate::fault::Fault;
 use crate::inputs::Input;
 use crate::instance::Instance;
 use crate::sink::Snapshot;
+use crate::source::{StepDone, Task};
 use crate::trial::record::{Job, State};
 
 pub enum Event {
@@ -35,6 +36,7 @@ pub enum Event {
     },
     ResetDone,
     SinkRead(Snapshot),
+    StepDone(StepDone),
     InputsAllowed,
     NextJob(Option<Job>),
 }
@@ -102,6 +104,10 @@ pub enum Action {
     /// Repeats until [`Event::InputsAllowed`].
     PrepareInputs,
     Send(Vec<Input>),
+    /// Reports [`Event::StepDone`].
+    RunStep(Task),
+    /// Runs all queries of the invariants, and records their results.
+    CheckInvariants,
     /// Runs `--check` for some inputs, and reports [`Event::SinkRead`].
     ReadSink(Vec<usize>),
     /// Reads the tables, unless the last read ended less than `pause` ago.

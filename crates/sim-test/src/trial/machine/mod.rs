@@ -6,6 +6,7 @@
 //!   transactions that they leave.
 //! - `normal` is a run without faults. `rounds` injects one case after another: `faults` decides
 //!   when each fires, `injection` takes it through its steps, and `drain` waits for the result.
+//! - `entities` go through the steps of the test file, if it has any.
 //! - `discovery` is a short run that shows the topics of the application.
 //! - `load` writes the inputs of a workload, and `recovery` measures the time to catch up.
 //! - `watchdog` notices an application that has stopped working on its `unfinished` inputs.
@@ -16,6 +17,7 @@ mod clock;
 mod discovery;
 mod drain;
 mod early_commit;
+mod entities;
 mod expiry;
 mod faults;
 mod injection;
@@ -32,6 +34,7 @@ mod supervisor;
 mod unfinished;
 mod watchdog;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use seedlog::time::Instant;
@@ -133,6 +136,16 @@ impl<'a> Trial<'a> {
         }
     }
 
+    /// Returns whether the current round has more traffic than a query after each commit allows.
+    pub const fn is_loaded(&self) -> bool {
+        self.app.is_loaded()
+    }
+
+    /// Returns the `sometimes` invariants that the runs without faults have satisfied.
+    pub fn satisfied_invariants(&self) -> BTreeSet<usize> {
+        self.app.normal().evaluations.seen.clone()
+    }
+
     /// Returns whether time may be skipped until the next poll.
     pub const fn may_skip(&self) -> bool {
         !self.app.needs_real_time
@@ -169,6 +182,7 @@ impl<'a> Trial<'a> {
             Event::CpuTimes(times) => app.supervisor.on_cpu_times(&times, &app.clock),
             Event::Listening { instance, port } => app.supervisor.on_listening(&instance, port),
             Event::InputsAllowed => app.on_inputs_allowed(),
+            Event::StepDone(done) => app.entities.on_step_done(done),
             Event::ResetDone => self.check_sink()?,
             Event::SinkRead(snapshot) if self.stage == Stage::CheckingSink => {
                 if !snapshot.rows.is_empty() {
@@ -210,6 +224,7 @@ impl<'a> Trial<'a> {
             Stage::Resetting | Stage::CheckingSink | Stage::Settled => {}
             Stage::Running => {
                 app.poll()?;
+                app.poll_entities()?;
                 let is_settled = match &mut self.script {
                     Script::Discovery(discovery) => discovery.poll(app)?,
                     Script::Normal(normal) => normal.poll(app)?,

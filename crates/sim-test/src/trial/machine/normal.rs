@@ -64,6 +64,12 @@ impl Normal {
         if app.supervisor.failed_starts >= MAX_FAILED_STARTS {
             return Err(Stall::KeepsExiting.into());
         }
+        if app.is_invariant_violated() {
+            return Err(Stall::Invariant.into());
+        }
+        if app.entities.are_waiting {
+            app.clock.excuse_wait();
+        }
         if is_blocked(app) {
             let has_exited = app.supervisor.failures > 0;
             return Err(if has_exited { Stall::KeepsExiting } else { Stall::NoProgress }.into());
@@ -86,7 +92,7 @@ impl Normal {
                 bursts.poll(app)?.then_some(Normal::Draining { pass: *pass, next_check })
             }
             Normal::Draining { pass, next_check } => {
-                if !app.clock.has_reached(*next_check) {
+                if app.entities.are_waiting || !app.clock.has_reached(*next_check) {
                     return Ok(None);
                 }
                 *next_check = app.now() + JUDGE_INTERVAL;
@@ -175,6 +181,15 @@ fn incomplete_destinations(app: &App<'_>, pass: Pass) -> impl Iterator<Item = De
     let (first, later) = history.inputs.split_at(app.inputs.count());
     app.test.destinations().into_iter().chain(model::sinks(history)).filter(move |destination| {
         let outputs = |trace: &Trace| trace.arrivals(destination).len();
+        // Which input of an entity has an output can vary.
+        if history.steps.exist() {
+            let lacks_output = |input: usize| {
+                !history.inputs[history.entity_of(input)].iter().any(|trace| outputs(trace) > 0)
+            };
+            return (0..history.inputs.len()).any(|input| {
+                lacks_output(input) && (pass == Pass::First || !lacks_output(input % first.len()))
+            });
+        }
         if history.is_fixed || pass == Pass::First {
             return history.inputs.iter().any(|trace| outputs(trace) == 0);
         }
@@ -235,6 +250,7 @@ fn is_working(App { test, history, .. }: &App<'_>) -> bool {
     }
     let has_written = history.inputs.iter().any(|trace| has_output(test, trace))
         || (history.is_fixed && !history.updates.is_empty())
+        || (test.queries_table("records") && !history.batches.is_empty())
         || history.calls_since_first_input().any(Call::has_effect);
     has_written && !awaits_topics(test, history)
 }
@@ -255,7 +271,10 @@ fn is_finished(app: &mut App<'_>, pass: Pass) -> Result<bool, Stall> {
         return Ok(!may_be_scheduled(app, pass) || has_waited(app, SCHEDULER_TIME));
     }
     // Outputs without tokens will not get any by waiting.
-    let is_opaque = !(is_working(app) || history.updates.is_empty() || app.has_sink());
+    let is_opaque = !(history.rest_failure().is_some()
+        || is_working(app)
+        || history.updates.is_empty()
+        || app.has_sink());
     if app.clock.idle() >= limits.long * if is_opaque { 1 } else { 4 }
         && is_committed(app)
         && (is_opaque || has_given_enough_time(app))
@@ -274,6 +293,9 @@ fn has_given_enough_time(app: &mut App<'_>) -> bool {
 fn required_idle_time(app: &App<'_>, pass: Pass, limits: &Limits) -> Option<Duration> {
     let spec = &app.test.spec;
     let is_fixed = app.history.is_fixed;
+    if app.history.rest_failure().is_some() && !(is_fixed && pass == Pass::First) {
+        return None;
+    }
     let is_working = is_working(app);
     let is_whole = is_working && is_whole(app, pass);
     if pass == Pass::First && (is_whole || is_fixed) {

@@ -49,7 +49,11 @@ fn count_writes(history: &History, input: usize) -> usize {
 }
 
 pub fn has_output(test: &Test, trace: &Trace) -> bool {
-    trace.has_rows() || trace.outputs().any(|record| test.outputs.contains(&record.partition.topic))
+    trace.has_rows()
+        || trace.outputs().any(|record| {
+            test.outputs.contains(&record.partition.topic)
+                || (test.has_steps() && test.outputs.is_empty())
+        })
 }
 
 /// Returns whether the application must write to a topic, and has not. Its rows may be an outbox.
@@ -363,12 +367,16 @@ impl App<'_> {
     /// Returns whether the application has fetched everything. A transaction that is left open must
     /// not keep the last inputs back, because they may be what ends it.
     pub fn has_recovered(&self) -> bool {
-        !self.status.is_sending && self.have_all_started() && self.unread(false).is_none()
+        !self.status.is_sending
+            && self.history.steps.open.is_empty()
+            && self.have_all_started()
+            && self.unread(false).is_none()
     }
 
     /// Returns whether the application has all records so far, and its writes are decided.
     pub fn is_caught_up(&self, needs_commit: bool) -> bool {
         !self.status.is_sending
+            && self.history.steps.open.is_empty()
             && self.history.unreadable.is_empty()
             && !self.status.has_calls_in_flight
             && !self.awaits_expiry()

@@ -136,7 +136,8 @@ impl App<'_> {
             }
             RecordFault::BadRecords(defects) => {
                 // A valid value would change the totals that only the exit code of a check covers.
-                let has_totals = self.baseline.is_some_and(Baseline::is_check_only);
+                let has_totals =
+                    self.baseline.is_some_and(Baseline::is_check_only) || self.test.has_steps();
                 let defects = for_each_topic(defects, topics);
                 round
                     .defects

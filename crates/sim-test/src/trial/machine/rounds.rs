@@ -31,6 +31,8 @@ const MIN_TAIL: usize = 8;
 const MAX_TAIL_WORK: Duration = Duration::from_secs(20);
 /// After a load with more inputs, a new trial costs less than reading their outputs in each round.
 const MAX_REUSED_INPUTS: usize = 4_000;
+/// The same for the queries of invariants, which run after each commit.
+const MAX_QUERIED_INPUTS: usize = 800;
 /// The time between two bursts that no fault waits for.
 const QUICK_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -163,6 +165,13 @@ impl<'a> Rounds<'a> {
     /// Returns whether the trial has settled.
     pub fn poll(&mut self, app: &mut App<'_>) -> Result<bool, Stop> {
         self.faults.poll(app, &self.round);
+        if app.is_invariant_violated() {
+            self.end_round(app, false);
+            self.round.miss = None;
+            return Ok(true);
+        } else if app.history.evaluations.violation.is_some() {
+            return Ok(false);
+        }
         check_before_restart(app);
         app.supervisor.set_fault_active(self.faults.is_active());
         self.expire_again(app);
@@ -264,10 +273,12 @@ impl<'a> Rounds<'a> {
     fn can_continue(&self, app: &App<'_>) -> bool {
         let inputs = &app.history.inputs;
         let is_rejecting = inputs.last().is_some_and(|last| last.failure().is_some())
+            && !app.history.steps.have_copies()
             && self.baseline.has_output(inputs.len() - 1);
         let affects_next = highest_bound(&app.test.claims) > 0
             || app.records.affects_later_rounds
             || (app.is_loaded() && inputs.len() > MAX_REUSED_INPUTS)
+            || (!app.test.queries.is_empty() && inputs.len() > MAX_QUERIED_INPUTS)
             || self
                 .faults
                 .fired()
@@ -299,7 +310,8 @@ impl<'a> Rounds<'a> {
         let tail = self.inputs_for_all_partitions(app).max(MIN_TAIL);
         // A check may expect all of the user's inputs. A rerun gets them if that is quick.
         let time = self.baseline.timing.per_input * u32::try_from(rest).unwrap_or(u32::MAX);
-        let needs_all = app.has_sink() || (app.is_rerun && time < app.limits.short);
+        let needs_all =
+            app.has_sink() || (app.is_rerun && time < app.limits.short && !app.test.has_steps());
         if needs_all { tail.max(rest) } else { tail }
     }
 
@@ -336,7 +348,10 @@ impl<'a> Rounds<'a> {
         if self.faults.is_active() || app.is_excused() {
             app.restart_work_time();
         }
-        if app.is_excused() && app.is_simulated() {
+        if app.entities.are_waiting {
+            app.clock.excuse_wait();
+            self.working_since = app.clock.start_wait();
+        } else if app.is_excused() && app.is_simulated() {
             app.clock.excuse_stall();
             self.working_since = app.clock.start_wait();
         } else if app.is_excused() {

@@ -7,7 +7,7 @@ use seedlog::message::Api;
 use super::app::App;
 use super::progress::{awaits_topics, has_output, silent_member};
 use crate::call::TableName;
-use crate::history::{EventKind, Trace};
+use crate::history::{EventKind, StepResult, Trace};
 use crate::trial::error::Stall;
 use crate::trial::record::{Note, Observations};
 
@@ -63,6 +63,7 @@ impl App<'_> {
             Stall::NeverIdle => {
                 format!("the application did not come to rest: {}", self.stall_reason(evidence))
             }
+            Stall::Invariant => "an invariant was violated".into(),
             Stall::KeepsExiting => self.exit_reason(evidence),
             Stall::Queued(table) => {
                 format!("inputs stay in {}, and have no output", TableName::parse(&table))
@@ -110,6 +111,10 @@ impl App<'_> {
                 "the application did not listen on the port in PORT, SERVER_PORT and \
                  {{http-port}}{others}"
             )
+        } else if let Some(event) =
+            history.steps.first_event(StepResult::Failed).filter(|_| self.baseline.is_none())
+        {
+            event.text.clone()
         } else if !history.inputs.iter().any(Trace::is_accepted)
             && let Some(reason) = rejected.min()
         {
@@ -141,6 +146,11 @@ impl App<'_> {
             && self.clock.idle() >= test.idle
         {
             "the tables could not be read, because the application keeps them locked".into()
+        } else if let Some(rows) = history.rest_failure().filter(|_| done > 0) {
+            format!(
+                "the invariant {:?} still had a row with {}",
+                test.queries[rows.invariant].invariant.name, rows.rows[0]
+            )
         } else if let Some(failure) = history.check_failure() {
             format!("the check command {failure}")
         } else if let Some(process) = silent_member(test, history).filter(|_| done > 0) {

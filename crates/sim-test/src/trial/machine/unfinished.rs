@@ -126,7 +126,10 @@ impl Unfinished {
         reason: Reason,
     ) -> bool {
         let normal = &baseline.history;
-        if reason == Reason::Aborted {
+        let trace = &history.inputs[input];
+        let is_unsent =
+            history.steps.exist() && trace.submission.is_none() && trace.records.is_empty();
+        if reason == Reason::Aborted || is_unsent {
             return false;
         } else if baseline.has_output(input) && reason.is_open() && reason != Reason::StillRunning {
             let is_due = !baseline.has_windows() || input < baseline.count();
@@ -147,7 +150,10 @@ impl Unfinished {
         let is_check_open = history.check_failure().is_some()
             && !self.judgment.has_check_failed
             && !self.judgment.is_check_unknown;
-        !self.waiting.is_empty() || is_check_open
+        !self.waiting.is_empty()
+            || is_check_open
+            || !history.steps.open.is_empty()
+            || (history.rest_failure().is_some() && self.judgment.violated_invariant.is_none())
     }
 
     /// Returns the waiting inputs, and those that are lost so far.

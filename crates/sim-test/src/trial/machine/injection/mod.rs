@@ -443,7 +443,7 @@ impl Injection {
         } else if app.awaits_expiry() {
             return false;
         }
-        let is_read = app.unread(false).is_none();
+        let is_read = app.unread(false).is_none() && app.history.steps.open.is_empty();
         if is_read {
             // A check that passes now shows that the paused instance does the damage.
             app.read_sink();

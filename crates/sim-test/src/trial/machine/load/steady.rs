@@ -147,6 +147,9 @@ fn is_running(app: &App<'_>) -> bool {
 /// Returns whether the callers of the application are still waiting with earlier inputs.
 fn is_congested(app: &App<'_>) -> bool {
     match app.test.transport {
+        _ if app.test.has_steps() => {
+            app.history.steps.open.len() > MAX_QUEUED && app.status.is_sending
+        }
         Transport::Kafka => false,
         Transport::Command(_) => app.status.is_sending,
         Transport::Http { .. } => {

@@ -1,0 +1,235 @@
+//! Explains the rows that violate an invariant.
+
+use seedlog::time::Instant;
+
+use super::entity::Entity;
+use super::ordering::late_commit;
+use super::{Cause, Diagnosis, Evidence, Explanation, Fact};
+use crate::call::{Call, Protocol};
+use crate::claim::Kind;
+use crate::history::{BadRows, Destination, Field, History, Logged};
+use crate::invariant::{Condition, Invariant};
+use crate::scope::Scope;
+use crate::tokens::entity_number;
+use crate::verdict::Violation;
+
+/// If no token names the inputs of a row, the timeline has this many of its last writes.
+const LAST_WRITES: usize = 2;
+
+const NO_FAULT: &str = "no fault is needed, so look for a missing condition; if the application \
+    may pass through this state, use never-at-rest instead of never";
+const FAILED_STEP: &str = "a step has failed, and was not repeated; if your clients repeat it, \
+    set retry = true in that step";
+
+fn destination_of(call: &Call) -> Destination {
+    match call.operation.protocol {
+        Protocol::Store => Destination::Table(call.operation.object.clone()),
+        Protocol::Http | Protocol::Tcp => Destination::Route(call.operation.clone()),
+    }
+}
+
+struct Failure<'a> {
+    invariant: &'a Invariant,
+    rows: &'a BadRows,
+    entity: Entity<'a>,
+}
+
+impl<'a> Failure<'a> {
+    fn new(scope: &'a Scope, history: &'a History, rows: &'a BadRows) -> Option<Failure<'a>> {
+        let invariant = scope.invariants.get(rows.invariant)?;
+        if !rows.inputs.is_empty() {
+            return Some(Failure {
+                invariant,
+                rows,
+                entity: Entity::new(history, rows.inputs.clone(), &[]),
+            });
+        }
+        let mut writes = Vec::from_iter(history.calls_since_first_input().filter(|call| {
+            call.has_effect()
+                && call.committed <= Some(rows.at)
+                && invariant.guards(&destination_of(call))
+        }));
+        writes.sort_by_key(|call| std::cmp::Reverse(call.committed));
+        // The first column usually identifies the row.
+        let names_row = |call: &&Call| {
+            call.sent
+                .values()
+                .filter_map(Field::text)
+                .any(|text| rows.values.len() > 1 && text.trim_matches('"') == rows.values[0])
+        };
+        let mut last = Vec::from_iter(writes.iter().copied().filter(names_row).take(LAST_WRITES));
+        if last.is_empty() && invariant.condition == Condition::Never {
+            last.extend(writes.first());
+        }
+        let related = history
+            .calls
+            .iter()
+            .filter(|call| last.iter().any(|write| write.transaction == call.transaction));
+        let entity = Entity::new(history, related.flat_map(|call| call.inputs.clone()), &last);
+        Some(Failure { invariant, rows, entity })
+    }
+
+    fn writes(&self) -> impl Iterator<Item = &'a Call> {
+        self.entity
+            .calls
+            .iter()
+            .copied()
+            .filter(|call| call.has_effect() && self.invariant.guards(&destination_of(call)))
+    }
+
+    /// Explains a state that the same handler has repaired with its next write.
+    fn explain_repair(&self, repaired: Instant) -> Option<Explanation> {
+        let Entity { history, inputs, .. } = &self.entity;
+        let is_repair =
+            |call: &&Call| call.committed > Some(self.rows.at) && call.committed <= Some(repaired);
+        let sends = Vec::from_iter(self.entity.batches().filter(|batch| {
+            self.invariant.guards(&Destination::Topic(batch.to.topic.clone()))
+                && history.logged(batch) == Logged::Readable
+                && batch.at <= repaired
+        }));
+        if let Some(write) =
+            self.entity.announced_writes().find(is_repair).filter(|_| !sends.is_empty())
+        {
+            return Some(Explanation::at_call(Cause::EventBeforeCommit, write));
+        }
+        let has_new_step = inputs
+            .iter()
+            .any(|input| (self.rows.at..=repaired).contains(&history.inputs[*input].written));
+        if let [.., first, second] = sends[..]
+            && self.writes().next().is_none()
+        {
+            return (first.by == second.by && !has_new_step)
+                .then(|| Explanation::new(Cause::PartialState, &first.by));
+        }
+        let first = self.writes().filter(|call| call.committed <= Some(self.rows.at)).last()?;
+        let second = self.writes().find(is_repair)?;
+        let is_one_handler = first.by == second.by
+            && !has_new_step
+            && sends.is_empty()
+            && self.entity.batches().all(|batch| !(first.at..second.at).contains(&batch.at));
+        let is_one_store = first.operation.protocol == Protocol::Store
+            && first.operation.dependency == second.operation.dependency;
+        (is_one_handler && is_one_store).then(|| Explanation::at_call(Cause::PartialState, second))
+    }
+
+    /// Returns a cause that needs no comparison with a run without faults.
+    fn explain(&self) -> Option<Explanation> {
+        let Failure { invariant, rows, entity } = self;
+        if let Some(repaired) = rows.repaired_at {
+            return self.explain_repair(repaired);
+        }
+        let last =
+            self.writes().filter_map(|call| call.committed).filter(|at| *at <= rows.at).max();
+        let is_at_rest = invariant.condition == Condition::NeverAtRest;
+        let race = entity.check_then_act(|write| {
+            write.committed == last || (is_at_rest && invariant.guards(&destination_of(write)))
+        });
+        race.or_else(|| {
+            let late = entity.inputs.iter().find_map(|input| late_commit(entity.history, *input));
+            entity.event_before_commit().or(late).filter(|_| is_at_rest)
+        })
+    }
+
+    fn diagnosis(&self, explanation: Option<Explanation>) -> Diagnosis {
+        let Failure { invariant, rows, entity } = self;
+        let history = entity.history;
+        let name = &invariant.name;
+        let input = entity.inputs.first().copied();
+        let lane = match self.writes().last() {
+            Some(write) => destination_of(write),
+            None => Destination::Topic("invariants".into()),
+        };
+        let mut timeline = entity.timeline(rows.repaired_at.unwrap_or(rows.at));
+        timeline.extend(explanation.as_ref().and_then(|found| found.fact.clone()));
+        let when = if invariant.condition == Condition::NeverAtRest { " at rest" } else { "" };
+        let row = rows.rows.first().map_or("", String::as_str);
+        timeline.push(Fact::about(
+            rows.at,
+            &lane,
+            format!("the query returned a row{when}: {row}"),
+            true,
+        ));
+        timeline.extend(rows.repaired_at.map(|at| {
+            Fact::about(at, &lane, "the query no longer returned that row".into(), false)
+        }));
+        timeline.sort_by_key(|fact| fact.at);
+
+        let mut summary = format!("the invariant {name:?} does not hold{when}");
+        if let Some(input) = input.filter(|_| history.steps.exist()) {
+            summary += &format!(
+                " for entity {}, one of {} in its trial",
+                entity_number(input),
+                history.entity_count()
+            );
+        }
+        let mut diagnosis = Diagnosis::of_explanation(
+            Violation::Invariant(rows.invariant),
+            summary,
+            timeline,
+            explanation.as_ref(),
+        );
+        diagnosis.input = input;
+        diagnosis.bad_rows = Some((*rows).clone());
+        if explanation.is_none()
+            && input.is_some_and(|input| history.steps.abandoned.contains(&input))
+        {
+            diagnosis.fix = FAILED_STEP.into();
+        } else if explanation.is_none()
+            && when.is_empty()
+            && history.events.iter().all(|event| event.fault().is_none())
+        {
+            diagnosis.fix = NO_FAULT.into();
+        }
+        diagnosis
+    }
+}
+
+/// Explains a violation without a baseline.
+pub fn diagnose_invariant(scope: &Scope, history: &History, rows: &BadRows) -> Diagnosis {
+    match Failure::new(scope, history, rows) {
+        Some(failure) => failure.diagnosis(failure.explain()),
+        None => Diagnosis::of_explanation(
+            Violation::Invariant(rows.invariant),
+            "an invariant does not hold".into(),
+            Vec::new(),
+            None,
+        ),
+    }
+}
+
+impl Evidence<'_> {
+    pub(super) fn diagnose_invariant(&self, rows: &BadRows) -> Diagnosis {
+        let Evidence { baseline, history, judgment, .. } = *self;
+        let Some(failure) = Failure::new(&baseline.scope, history, rows) else {
+            return diagnose_invariant(&baseline.scope, history, rows);
+        };
+        let Failure { invariant, entity, .. } = &failure;
+        let explanation = failure.explain().or_else(|| {
+            let mut tables = baseline
+                .tables_with_order()
+                .filter(|table| invariant.guards(&Destination::Table((*table).clone())));
+            Some(self.explain_stale_write(
+                &tables.find_map(|table| self.stale_write(&entity.inputs, table))?,
+            ))
+        });
+        if explanation.is_some() {
+            return failure.diagnosis(explanation);
+        }
+        // The rows may follow from a loss or a duplicate in what the query reads.
+        let problems =
+            [Kind::Lost, Kind::Duplicated].into_iter().flat_map(|kind| judgment.of(kind));
+        let mut related = problems.filter(|problem| {
+            entity.inputs.contains(&problem.input) && invariant.guards(&problem.destination)
+        });
+        let explanation = related.next().and_then(|problem| self.explain_problem(problem));
+        let advice = explanation
+            .as_ref()
+            .map(|found| self.fix(found, self.software_of(found), entity.inputs.first().copied()));
+        let mut diagnosis = failure.diagnosis(explanation);
+        if let Some(fix) = advice {
+            diagnosis.fix = fix.text;
+            diagnosis.culprit = fix.culprit;
+        }
+        diagnosis
+    }
+}

@@ -1,0 +1,161 @@
+//! The conditions of the causes that lie in the order of reads, writes and commits.
+
+use std::collections::BTreeSet;
+
+use super::dependency::is_same_row;
+use super::entity::Entity;
+use super::{Cause, Evidence, Explanation};
+use crate::call::{Access, Call, Protocol};
+use crate::history::{History, Logged, Name};
+use crate::overwrites::StaleWrite;
+use crate::tokens::token;
+use crate::verdict::{diversions, stale_writes_to};
+
+/// Returns whether a read and a write may concern the same row.
+fn may_conflict(read: &Call, write: &Call) -> bool {
+    is_same_row(read, write)
+        || (read.operation.has_same_object(&write.operation)
+            && read.inputs.iter().any(|input| write.inputs.contains(input)))
+}
+
+impl<'a> Entity<'a> {
+    /// Returns the read without a lock on which a write rests.
+    fn read_before(&self, write: &Call) -> Option<&'a Call> {
+        let reads = self.calls.iter().copied().filter(|read| {
+            read.is_read()
+                && read.operation.protocol == Protocol::Store
+                && read.by == write.by
+                && read.at <= write.at
+                && may_conflict(read, write)
+        });
+        reads
+            .max_by_key(|read| (read.transaction == write.transaction, read.at))
+            .filter(|read| !read.locks_rows && read.executed.is_some())
+    }
+
+    /// Finds two handlers that have read the same data before either has committed its change.
+    pub fn check_then_act(&self, is_relevant: impl Fn(&Call) -> bool) -> Option<Explanation> {
+        let writes = self.calls.iter().copied().filter(|call| call.has_effect());
+        let last = writes.clone().filter(|write| is_relevant(write)).find(|write| {
+            self.read_before(write).is_some_and(|read| {
+                writes.clone().any(|other| {
+                    other.transaction != write.transaction
+                        && (read.executed..write.committed).contains(&other.committed)
+                        && may_conflict(read, other)
+                        && self
+                            .read_before(other)
+                            .is_some_and(|first| first.transaction != read.transaction)
+                })
+            })
+        })?;
+        Some(Explanation::at_call(Cause::CheckThenAct, last))
+    }
+
+    /// Returns the writes whose transaction was open when their instance published an event.
+    pub fn announced_writes(&self) -> impl Iterator<Item = &'a Call> {
+        self.calls.iter().copied().filter(|write| {
+            write.is_change()
+                && write.is_in_transaction
+                && self.batches().any(|batch| {
+                    batch.by == write.by
+                        && batch.transactional_id.is_none()
+                        && self.history.logged(batch) == Logged::Readable
+                        && write.at <= batch.at
+                        && write
+                            .committed
+                            .or(write.failure.as_ref().map(|failure| failure.at))
+                            .is_none_or(|end| batch.at < end)
+                })
+        })
+    }
+
+    /// Finds a handler of an event that has not found the row of which the event tells.
+    pub fn event_before_commit(&self) -> Option<Explanation> {
+        let fetches = self.inputs.iter().flat_map(|input| &self.history.inputs[*input].fetches);
+        let write = self.announced_writes().find(|write| {
+            let lookups = self.calls.iter().filter(|call| {
+                call.transaction != write.transaction
+                    && call.operation.access != Access::Insert
+                    && call.operation.has_same_object(&write.operation)
+            });
+            lookups.max_by_key(|call| call.at).is_some_and(|lookup| {
+                lookup.rows == Some(0)
+                    && lookup.failure.is_none()
+                    && write.committed.is_none_or(|at| lookup.at < at)
+                    && fetches.clone().any(|fetch| {
+                        fetch.by == lookup.by
+                            && (write.at..=lookup.at).contains(&fetch.at)
+                            && self.batches().any(|batch| batch.to.topic == fetch.topic)
+                    })
+            })
+        })?;
+        Some(Explanation::at_call(Cause::EventBeforeCommit, write))
+    }
+}
+
+/// Finds a row that no poll has returned, because a later one was committed and polled first.
+pub fn late_commit(history: &History, input: usize) -> Option<Explanation> {
+    if history.calls_of(input).any(|call| call.has_polled(input)) {
+        return None;
+    }
+    let is_insert = |call: &&Call| call.operation.access == Access::Insert && call.has_effect();
+    history.calls_of(input).filter(is_insert).find_map(|insert| {
+        let mut polls = history.calls.iter().filter(|poll| {
+            poll.is_read()
+                && poll.replication.is_none()
+                && poll.inputs.is_empty()
+                && poll.operation.has_same_object(&insert.operation)
+        });
+        // A poller that has stopped altogether has another problem.
+        polls.clone().find(|poll| Some(poll.at) > insert.committed && !poll.returned.is_empty())?;
+        polls.find_map(|poll| {
+            let later = poll.returned.iter().filter(|_| Some(poll.at) < insert.committed).find(
+                |other| {
+                    history.calls_of(**other).filter(is_insert).any(|call| {
+                        call.operation == insert.operation && call.executed > Some(insert.at)
+                    })
+                },
+            )?;
+            let text = format!(
+                "{} read the later row of input {} from {}",
+                poll.by,
+                token(*later),
+                poll.operation.local_object()
+            );
+            Some(
+                Explanation::at_call(Cause::LateCommitPassed, poll)
+                    .with_fact(poll.executed?.min(insert.committed?), text),
+            )
+        })
+    })
+}
+
+impl<'a> Evidence<'a> {
+    /// Returns whether the application has read an input back from a topic for retries.
+    pub(super) fn was_retried_later(&self, input: usize) -> bool {
+        let fetches = &self.history.inputs[input].fetches;
+        diversions(self.baseline, self.history, input)
+            .any(|record| fetches.iter().any(|fetch| fetch.topic == record.partition.topic))
+    }
+
+    /// Returns the last stale write to a table that concerns one of some inputs.
+    pub(super) fn stale_write(
+        &self,
+        inputs: &BTreeSet<usize>,
+        table: &'a Name,
+    ) -> Option<StaleWrite<'a>> {
+        let mut all = stale_writes_to(self.baseline, self.history, table, 0).into_iter();
+        all.rfind(|stale| {
+            inputs.contains(&stale.older.input) || inputs.contains(&stale.newer.input)
+        })
+    }
+
+    pub(super) fn explain_stale_write(&self, stale: &StaleWrite<'_>) -> Explanation {
+        let is_retry =
+            self.history.entity_of(stale.older.input).any(|input| self.was_retried_later(input));
+        Explanation::at_call(
+            if is_retry { Cause::RetryReorders } else { Cause::StaleWrite },
+            stale.older.call,
+        )
+    }
+}

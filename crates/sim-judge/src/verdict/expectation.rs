@@ -1,0 +1,184 @@
+//! Chooses the outputs that an input must have, given the outcome that it has reached.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use seedlog::time::Instant;
+
+use crate::baseline::{Baseline, Outputs, outputs_of};
+use crate::content::InputIn;
+use crate::history::{Destination, History};
+use crate::model;
+use crate::outcome::{Outcome, copies_with, destinations_of};
+
+pub struct Expectation<'a> {
+    pub outputs: Cow<'a, BTreeMap<Destination, Outputs>>,
+    /// The input without faults whose content it must have. Another outcome has none.
+    pub normal: Option<InputIn<'a>>,
+}
+
+impl<'a> Expectation<'a> {
+    pub fn of(baseline: &'a Baseline, history: &History, input: usize) -> Expectation<'a> {
+        let base = match matching_copy(baseline, history, input) {
+            Some(copy) => copy,
+            None if let Some(outputs) = other_outcome(baseline, history, input) => {
+                return Expectation { outputs: Cow::Owned(outputs), normal: None };
+            }
+            None => input % baseline.count(),
+        };
+        Expectation {
+            outputs: Cow::Borrowed(baseline.expected(base)),
+            normal: Some(InputIn { history: &baseline.history, input: base }),
+        }
+    }
+}
+
+/// Returns the copy without faults whose place an input has taken.
+fn matching_copy(baseline: &Baseline, history: &History, input: usize) -> Option<usize> {
+    let shares = baseline.model.competition.shares(input);
+    shares.clone().next()?;
+    let found = outputs_of(&history.inputs[input]);
+    let has_failure =
+        history.inputs[history.copies_of(input)].iter().any(|copy| copy.failure().is_some());
+    let is_complete = shares.clone().all(|(destination, share)| {
+        let is_guarded = baseline.scope.guard_of(destination).is_some();
+        copies_with(history, input, destination)
+            >= if is_guarded { 1.min(*share.start()) } else { *share.start() }
+    });
+    let base = input % baseline.count();
+    let copies = baseline.history.copies_of(base).filter(|copy| {
+        (is_complete || has_failure)
+            && shares.clone().all(|(destination, _)| {
+                let expected =
+                    baseline.expected(*copy).get(destination).map(|outputs| outputs.count);
+                let found = found.get(destination).map(|outputs| outputs.count);
+                expected.is_some() == found.is_some() && expected <= found
+            })
+    });
+    copies.max_by_key(|copy| {
+        (
+            baseline.expected(*copy).values().map(|outputs| outputs.count).sum::<usize>(),
+            *copy == base,
+        )
+    })
+}
+
+/// Returns the outputs that are due if the entity has another alternative than without faults.
+fn other_outcome(
+    baseline: &Baseline,
+    history: &History,
+    input: usize,
+) -> Option<BTreeMap<Destination, Outputs>> {
+    let Baseline { scope, history: normal, .. } = baseline;
+    let base = input % baseline.count();
+    let usual = Outcome::of(scope, normal, base);
+    let found = Outcome::of(scope, history, input);
+    let entity = &normal.inputs[normal.entity_of(base)];
+    let arrivals = usual
+        .replaced_in(&found)
+        .flat_map(|replaced| entity[replaced.position].arrivals(&replaced.destination));
+    let decided = arrivals.min()?;
+
+    // Whatever the deciding handler and the later ones write may depend on the outcome.
+    let fetches = entity.iter().flat_map(|trace| &trace.fetches).map(|fetch| fetch.at);
+    let handled = fetches.filter(|at| *at <= decided).max().unwrap_or(Instant::ZERO);
+    let mut outputs = baseline.expected(base).clone();
+    outputs.retain(|destination, _| {
+        scope.group_of(destination).is_none()
+            && normal.inputs[base].arrivals(destination).iter().all(|at| *at < handled)
+    });
+    for (destination, actual) in outputs_of(&history.inputs[input]) {
+        let Some(group) = scope.group_of(&destination) else { continue };
+        let counts = usual
+            .in_group(group)
+            .map(|other| entity[other.position].arrivals(&other.destination).len());
+        outputs.insert(
+            destination,
+            Outputs { count: actual.count.min(counts.max().unwrap_or(1)), distinct: 1 },
+        );
+    }
+    outputs.extend(consequences(baseline, base, &found));
+    Some(outputs)
+}
+
+/// Returns the outputs that come with an outcome or after it, if a similar input shows them
+/// without faults. What leads to the outcome may differ.
+fn consequences(
+    baseline: &Baseline,
+    base: usize,
+    outcome: &Outcome,
+) -> BTreeMap<Destination, Outputs> {
+    let normal = &baseline.history;
+    let similar = (0..baseline.count()).find(|other| {
+        normal.steps.position(*other) == normal.steps.position(base)
+            && normal.inputs[*other].partition.topic == normal.inputs[base].partition.topic
+            && Outcome::of(&baseline.scope, normal, *other) == *outcome
+    });
+    let Some(similar) = similar else { return BTreeMap::new() };
+    let entity = &normal.inputs[normal.entity_of(similar)];
+    let decided = outcome
+        .0
+        .iter()
+        .flat_map(|reached| entity[reached.position].arrivals(&reached.destination))
+        .max();
+    let mut outputs = baseline.expected(similar).clone();
+    outputs.retain(|destination, _| {
+        normal.inputs[similar].arrivals(destination).into_iter().min() >= decided
+    });
+    outputs
+}
+
+/// Returns two alternatives of one group that an input or its entity has both reached.
+pub fn both_alternatives(
+    baseline: &Baseline,
+    history: &History,
+    input: usize,
+) -> Option<[Destination; 2]> {
+    let found = Outcome::of(&baseline.scope, history, input);
+    let position = input - history.entity_of(input).start;
+    found.0.iter().filter(|own| own.position == position).find_map(|own| {
+        let other = found
+            .in_group(own.group)
+            .filter(|other| other.destination != own.destination)
+            .min_by_key(|other| other.position != position)?;
+        let usual = Outcome::of(&baseline.scope, &baseline.history, input % baseline.count());
+        let is_one_input =
+            other.position == position && !history.is_shared_by_steps(input, &own.destination);
+        let is_extra = !usual.0.contains(own)
+            && found.in_group(own.group).count() > usual.in_group(own.group).count();
+        (is_one_input || is_extra).then(|| [own.destination.clone(), other.destination.clone()])
+    })
+}
+
+/// Returns the `one-of` line that would accept an output in the place of a missing one.
+pub fn proposed_one_of(baseline: &Baseline, history: &History) -> Option<String> {
+    let name = |destination: &Destination| match destination {
+        Destination::Topic(name) | Destination::Table(name) => Some(name.to_string()),
+        Destination::Route(route) => Some(route.to_string()),
+        Destination::Sink => None,
+    };
+    (0..history.inputs.len()).find_map(|input| {
+        let mut missing = super::missing(baseline, history, input).into_iter();
+        let lacking =
+            missing.rfind(|destination| history.inputs[input].arrivals(destination).is_empty())?;
+        let mut others = Vec::new();
+        for input in history.entity_of(input) {
+            let trace = &history.inputs[input];
+            let usual = destinations_of(&baseline.history.inputs[input % baseline.count()]);
+            for destination in destinations_of(trace).difference(&usual) {
+                let is_internal = destination
+                    .table()
+                    .and_then(|table| baseline.role(table))
+                    .is_some_and(|role| role != model::Role::Sink);
+                let is_for_failures = model::diversion(&name(destination)?)
+                    .is_some_and(|choice| choice.role != model::Diversion::Failures);
+                if !is_internal && !is_for_failures {
+                    others.push((trace.arrivals(destination), name(destination)?));
+                }
+            }
+        }
+        let (_, last) =
+            others.into_iter().max().filter(|_| baseline.scope.group_of(&lacking).is_none())?;
+        Some(format!("one-of = [[{:?}, {last:?}]]", name(&lacking)?))
+    })
+}

@@ -1,0 +1,61 @@
+//! Says how far the invariants of a test file were checked.
+
+use serde_json::{Value, json};
+
+use super::Row;
+use crate::baseline::Baseline;
+use crate::coverage::Coverage;
+use crate::history::BadRows;
+use crate::invariant::{Condition, Invariant};
+use crate::search::Results;
+
+/// Returns a reason for each `sometimes` invariant that no trial has satisfied.
+pub fn unsatisfied_invariants(baseline: &Baseline, coverage: &Coverage) -> Vec<String> {
+    let seen = &baseline.history.evaluations.seen | &coverage.evaluations.seen;
+    let all = baseline.scope.invariants.iter().enumerate();
+    let unsatisfied = all.filter(|(index, invariant)| {
+        invariant.condition == Condition::Sometimes && !seen.contains(index)
+    });
+    let reasons = unsatisfied.map(|(_, Invariant { name, .. })| {
+        format!(
+            "the query of {name:?} returned no row in any trial; correct it, or add steps that \
+             lead to that state"
+        )
+    });
+    reasons.collect()
+}
+
+pub fn bad_rows(rows: &BadRows) -> Vec<Row> {
+    let more = rows.has_more.then(|| "and more".into());
+    rows.rows.iter().cloned().chain(more).map(|text| ("row", text)).collect()
+}
+
+pub fn rows(results: &Results) -> Vec<Row> {
+    let Some(baseline) = &results.baseline else { return Vec::new() };
+    let all = [&results.coverage.evaluations, &baseline.history.evaluations];
+    let commits: u64 = all.iter().map(|evaluations| evaluations.commits).sum();
+    let checked: u64 = all.iter().map(|evaluations| evaluations.checked_commits).sum();
+    let rows = baseline.scope.invariants.iter().enumerate().map(|(index, invariant)| {
+        let extent = match invariant.condition {
+            Condition::Never if checked == commits => format!("after each of {commits} commits"),
+            Condition::Never => format!(
+                "after {checked} of {commits} commits; those under load and those that overlap \
+                 are sampled"
+            ),
+            Condition::NeverAtRest => "after each recovery".into(),
+            Condition::Sometimes
+                if all.iter().any(|evaluations| evaluations.seen.contains(&index)) =>
+            {
+                "until it returned a row".into()
+            }
+            Condition::Sometimes => "without any row".into(),
+        };
+        ("checked", format!("{:?}, {extent}", invariant.name))
+    });
+    rows.collect()
+}
+
+pub fn json(results: &Results) -> Value {
+    let evaluations = &results.coverage.evaluations;
+    json!({ "commits": evaluations.commits, "checked_commits": evaluations.checked_commits })
+}

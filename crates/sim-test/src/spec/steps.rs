@@ -1,0 +1,347 @@
+//! Checks the `[[test.step]]` tables, and gives each input of a step its position in a cycle.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use seedlog::ids::TopicName;
+use serde::{Deserialize, Serialize};
+
+use super::invariants::mentions;
+use super::{
+    DEFAULT_PARTITIONS, Format, Framing, Spec, SpecError, Test, Transport, duration, is_name,
+    one_or_many,
+};
+use crate::history::{Slot, Steps};
+use crate::process::shell::PLACEHOLDERS;
+
+const MAX_COPIES: usize = 16;
+const MAX_STEPS: usize = 100;
+/// The placeholders of all steps.
+const VARIABLES: [&str; 8] = ["entity", "copy", "token", "uuid", "index", "key", "time", "now"];
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub struct StepTable {
+    sequence: Option<String>,
+    topic: Option<String>,
+    pub request: Option<String>,
+    pub sql: Option<String>,
+    pub command: Option<String>,
+    wait: Option<String>,
+    pub key: Option<String>,
+    pub value: Option<String>,
+    #[serde(alias = "headers", deserialize_with = "one_or_many")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub header: Vec<String>,
+    schema: Option<String>,
+    key_schema: Option<String>,
+    framing: Option<Framing>,
+    copies: Option<usize>,
+    retry: Option<bool>,
+    store: Option<String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    capture: BTreeMap<String, String>,
+    #[serde(skip)]
+    pub place: String,
+}
+
+#[derive(Clone, Debug)]
+pub enum StepAction {
+    Record,
+    Request { method: String, path: String },
+    Sql { store: usize, text: String },
+    Command(String),
+    Wait(Duration),
+}
+
+/// A validated step.
+#[derive(Clone, Debug)]
+pub struct EntityStep {
+    pub action: StepAction,
+    /// Its name in a report, such as `step 2 of refund`.
+    pub label: String,
+    /// Its topic, its route, or else its label.
+    pub origin: TopicName,
+    pub format: Format,
+    pub copies: usize,
+    pub retries: bool,
+    pub capture: BTreeMap<String, String>,
+    /// The positions of its inputs in a cycle. A step that only prepares data has none.
+    pub slots: Range<usize>,
+    pub place: String,
+}
+
+/// The steps of one entity.
+#[derive(Clone, Debug)]
+pub struct Sequence {
+    pub steps: Vec<EntityStep>,
+    pub slots: Range<usize>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum StepError {
+    #[error("a step needs exactly one of topic, request, sql, command and wait")]
+    Action,
+    #[error("{key} does not apply to a step with {action}; remove it")]
+    Key { key: &'static str, action: &'static str },
+    #[error("{0} cannot be combined with [[test.step]]; describe each input in a step")]
+    OtherInputs(&'static str),
+    #[error("request: expected a method and a path, such as \"POST /orders\"")]
+    Request,
+    #[error("copies: expected 1 to {MAX_COPIES}")]
+    Copies,
+    #[error("sql: the test needs a SQL database; with two, set store to \"postgres\" or \"mysql\"")]
+    Store,
+    #[error("capture: {0:?} is already a placeholder, or is not a name such as order-id")]
+    CaptureName(String),
+    #[error("sequence: expected a name of letters, digits, '-' and '_'")]
+    SequenceName,
+    #[error("a sequence needs a step other than wait")]
+    OnlyWaits,
+    #[error("a test has at most {MAX_STEPS} steps")]
+    TooMany,
+}
+
+impl StepTable {
+    pub const fn has_schema(&self) -> bool {
+        self.schema.is_some() || self.key_schema.is_some()
+    }
+
+    fn is_input(&self) -> bool {
+        let mut texts = self.sql.iter().chain(&self.command);
+        self.topic.is_some()
+            || self.request.is_some()
+            || texts.any(|text| text.contains("{token}") || text.contains("{uuid}"))
+    }
+
+    fn route(&self) -> Result<Option<Transport>, SpecError> {
+        let route = self.request.as_deref().map(Transport::http).transpose();
+        route.map_err(|_| SpecError::from(StepError::Request).at(&self.place))
+    }
+
+    fn check_keys(&self) -> Result<(), StepError> {
+        let actions = [
+            ("topic", &self.topic),
+            ("request", &self.request),
+            ("sql", &self.sql),
+            ("command", &self.command),
+            ("wait", &self.wait),
+        ];
+        let [(action, _)] =
+            Vec::from_iter(actions.into_iter().filter(|(_, value)| value.is_some()))[..]
+        else {
+            return Err(StepError::Action);
+        };
+        let allow = |key, is_given: bool, actions: &[&str]| {
+            if is_given && !actions.contains(&action) {
+                Err(StepError::Key { key, action })
+            } else {
+                Ok(())
+            }
+        };
+        allow("key", self.key.is_some(), &["topic"])?;
+        allow("key-schema", self.key_schema.is_some(), &["topic"])?;
+        allow("value", self.value.is_some(), &["topic", "request"])?;
+        allow("header", !self.header.is_empty(), &["topic", "request"])?;
+        allow("schema", self.schema.is_some(), &["topic", "request"])?;
+        allow("framing", self.framing.is_some(), &["topic", "request"])?;
+        allow("copies", self.copies.is_some(), &["topic", "request", "sql", "command"])?;
+        allow("capture", !self.capture.is_empty(), &["request", "sql", "command"])?;
+        allow("retry", self.retry.is_some(), &["request", "command"])?;
+        allow("store", self.store.is_some(), &["sql"])?;
+        if self.copies.is_some_and(|copies| !(1..=MAX_COPIES).contains(&copies)) {
+            return Err(StepError::Copies);
+        }
+        if self.sequence.as_deref().is_none_or(is_name) {
+            Ok(())
+        } else {
+            Err(StepError::SequenceName)
+        }
+    }
+}
+
+/// Checks what needs no topic and no store, and returns the transport that the start depends on.
+pub fn transport(spec: &Spec, steps: &[StepTable]) -> Result<Transport, SpecError> {
+    if steps.is_empty() {
+        return Transport::of(spec);
+    }
+    let others = [
+        ("input-http", spec.input_http.is_some()),
+        ("send-command", spec.send_command.is_some()),
+        ("a value or a file of inputs", spec.common_format().value_options() > 0),
+    ];
+    if let Some((option, _)) = others.into_iter().find(|(_, is_given)| *is_given) {
+        return Err(StepError::OtherInputs(option).into());
+    } else if steps.len() > MAX_STEPS {
+        return Err(StepError::TooMany.into());
+    }
+    let has_step = |input: &String| {
+        steps
+            .iter()
+            .flat_map(|step| &step.topic)
+            .any(|topic| topic.split(':').next() == input.split(':').next())
+    };
+    if !spec.input.iter().all(has_step) {
+        return Err(StepError::OtherInputs("an input topic without a step").into());
+    }
+    let mut http = None;
+    for step in steps {
+        step.check_keys().map_err(|error| SpecError::from(error).at(&step.place))?;
+        http = http.or(step.route()?);
+    }
+    let commands =
+        Transport::Command(steps.iter().filter_map(|step| step.command.as_deref()).collect());
+    let is_kafka = steps.iter().any(|step| step.topic.is_some()) && !commands.needs_server();
+    Ok(http.unwrap_or(if is_kafka { Transport::Kafka } else { commands }))
+}
+
+/// Returns each input topic once, as `--input` takes it. By default, each copy has a partition.
+pub fn input_topics(spec: &Spec, steps: &[StepTable]) -> Vec<String> {
+    if steps.is_empty() {
+        return spec.input.clone();
+    }
+    let copies = steps
+        .iter()
+        .filter(|step| step.topic.is_some())
+        .filter_map(|step| step.copies?.try_into().ok());
+    let default = copies.fold(DEFAULT_PARTITIONS, u32::max).to_string();
+    let mut all: BTreeMap<&str, &str> = BTreeMap::new();
+    for given in steps.iter().flat_map(|step| &step.topic).chain(&spec.input) {
+        match given.split_once(':') {
+            Some((name, count)) => _ = all.insert(name, count),
+            None => _ = all.entry(given).or_insert(&default),
+        }
+    }
+    all.into_iter().map(|(name, count)| format!("{name}:{count}")).collect()
+}
+
+impl Test {
+    fn step_action(&self, table: &StepTable) -> Result<StepAction, SpecError> {
+        Ok(if let Some(Transport::Http { method, path }) = table.route()? {
+            StepAction::Request { method, path }
+        } else if let Some(text) = table.sql.clone() {
+            StepAction::Sql {
+                store: self.sql_store(table.store.as_deref()).ok_or(StepError::Store)?,
+                text,
+            }
+        } else if let Some(command) = table.command.clone() {
+            StepAction::Command(command)
+        } else if table.wait.is_some() {
+            StepAction::Wait(duration("wait", table.wait.as_ref(), 0)?)
+        } else {
+            StepAction::Record
+        })
+    }
+
+    fn parse_step(&self, table: &StepTable, label: String) -> Result<EntityStep, SpecError> {
+        let action = self.step_action(table)?;
+        let origin: TopicName = match (&action, &table.topic) {
+            (StepAction::Request { method, path }, _) => {
+                format!("{method} {}", path.split('?').next().unwrap_or(path)).into()
+            }
+            (_, Some(topic)) => topic.split(':').next().unwrap_or(topic).into(),
+            (_, None) => label.as_str().into(),
+        };
+        let known = super::stores::placeholders(&self.spec, &self.options);
+        let is_taken = |name: &String| {
+            VARIABLES.contains(&&**name) || PLACEHOLDERS.contains(&&**name) || known.contains(name)
+        };
+        if let Some(name) = table.capture.keys().find(|name| !is_name(name) || is_taken(name)) {
+            return Err(StepError::CaptureName(name.clone()).into());
+        }
+        let mut common = self.spec.format_of_input(&origin);
+        if table.topic.is_none() {
+            common = Format { header: common.header, ..Format::default() };
+        }
+        let format = Format {
+            key: table.key.clone().or(common.key),
+            value: table.value.clone().or(common.value),
+            header: [common.header, table.header.clone()].concat(),
+            schema: table.schema.clone().or(common.schema),
+            key_schema: table.key_schema.clone().or(common.key_schema),
+            framing: table
+                .framing
+                .or(common.framing)
+                .or(table.request.as_ref().map(|_| Framing::Plain)),
+            ..common
+        };
+        let key = self.spec.idempotency_header.as_deref().unwrap_or("Idempotency-Key");
+        let has_key = format
+            .header
+            .iter()
+            .filter_map(|header| header.split_once('='))
+            .any(|(name, _)| name.eq_ignore_ascii_case(key));
+        let is_idempotent = if let StepAction::Request { method, .. } = &action {
+            has_key || !["POST", "PATCH"].contains(&&**method)
+        } else {
+            false
+        };
+        Ok(EntityStep {
+            action,
+            label,
+            origin,
+            format,
+            copies: table.copies.unwrap_or(1),
+            retries: table.retry.unwrap_or(is_idempotent),
+            capture: table.capture.clone(),
+            slots: 0..0,
+            place: table.place.clone(),
+        })
+    }
+
+    pub(super) fn add_sequences(&mut self) -> Result<(), SpecError> {
+        let mut by_name: BTreeMap<Option<&String>, Vec<&StepTable>> = BTreeMap::new();
+        for table in &self.options.step {
+            by_name.entry(table.sequence.as_ref()).or_default().push(table);
+        }
+        let mut end = 0;
+        for (name, tables) in by_name {
+            let start = end;
+            let has_inputs = tables.iter().any(|table| table.is_input());
+            let suffix = name.map(|name| format!(" of {name}")).unwrap_or_default();
+            let mut steps = Vec::new();
+            for (number, table) in (1..).zip(&tables) {
+                let step = self
+                    .parse_step(table, format!("step {number}{suffix}"))
+                    .map_err(|error| error.at(&table.place))?;
+                let is_input = if has_inputs { table.is_input() } else { table.wait.is_none() };
+                let slots = end..end + if is_input { step.copies } else { 0 };
+                end = slots.end;
+                steps.push(EntityStep { slots, ..step });
+            }
+            if end == start {
+                return Err(SpecError::from(StepError::OnlyWaits).at(&tables[0].place));
+            }
+            self.sequences.push(Sequence { steps, slots: start..end });
+        }
+        Ok(())
+    }
+
+    pub(crate) const fn has_steps(&self) -> bool {
+        !self.options.step.is_empty()
+    }
+
+    /// Returns what a history knows of the steps before any has run.
+    pub(crate) fn step_layout(&self) -> Steps {
+        let mut layout = Steps::default();
+        for sequence in &self.sequences {
+            let mut wait = Duration::ZERO;
+            for step in &sequence.steps {
+                layout.slots.extend(
+                    step.slots.clone().map(|_| Slot {
+                        entity: sequence.slots.clone(),
+                        copies: step.slots.clone(),
+                    }),
+                );
+                if let StepAction::Wait(time) = step.action {
+                    wait += time;
+                } else if let StepAction::Sql { text, .. } = &step.action {
+                    layout.prepared_tables.extend(mentions(text).tables);
+                }
+            }
+            layout.wait = layout.wait.max(wait);
+        }
+        layout
+    }
+}

@@ -1,0 +1,292 @@
+//! Takes each entity through its steps. A step follows the delivery of the one before it.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use seedlog::time::Instant;
+
+use super::Action;
+use super::app::App;
+use crate::history::{Observation, Record, StepEvent, StepResult, Submission, describe_duration};
+use crate::inputs::{Captures, Input, StepId, entity_number};
+use crate::source::{StepDone, Task};
+use crate::spec::{EntityStep, StepAction};
+use crate::trial::Fatal;
+
+/// The time for a handler that commits first, if none of its writes has been seen.
+const HANDLER_TIME: Duration = Duration::from_millis(200);
+/// The idle time after which a fetched record counts as delivered without a commit. The longer one
+/// applies if the application usually commits, and outlasts the usual intervals.
+const DELIVERY_TIME: Duration = Duration::from_secs(6);
+const COMMIT_TIME: Duration = Duration::from_secs(70);
+/// Many entities are looked at less often.
+const SCAN_TIME_PER_ENTITY: Duration = Duration::from_micros(100);
+
+enum State {
+    Ready,
+    /// The driver still runs so many copies. `failure` is that of another.
+    Running {
+        copies: usize,
+        has_succeeded: bool,
+        failure: Option<StepEvent>,
+    },
+    Delivering {
+        committed_at: Option<Instant>,
+    },
+    Waiting {
+        until: Instant,
+    },
+}
+
+struct Entity {
+    /// The number of its first input.
+    first: usize,
+    sequence: usize,
+    step: usize,
+    state: State,
+    captures: Captures,
+    record_bytes: usize,
+}
+
+#[derive(Default)]
+pub struct Entities {
+    open: BTreeMap<usize, Entity>,
+    next_scan: Instant,
+    /// Whether any entity is in a `wait` step.
+    pub are_waiting: bool,
+}
+
+impl Entities {
+    pub fn on_step_done(&mut self, done: StepDone) {
+        let Some(Entity {
+            state: State::Running { copies, has_succeeded, failure }, captures, ..
+        }) = self.open.get_mut(&done.entity)
+        else {
+            return;
+        };
+        *copies -= 1;
+        match done.result {
+            Ok(values) if !std::mem::replace(has_succeeded, true) => captures.extend(values),
+            Ok(_) => {}
+            Err(event) => *failure = Some(event),
+        }
+    }
+}
+
+impl<'a> App<'a> {
+    /// Begins the entities of some new inputs.
+    pub(super) fn begin_entities(
+        &mut self,
+        inputs: Range<usize>,
+        record_bytes: usize,
+    ) -> Result<(), Fatal> {
+        let mut records = Vec::new();
+        for cycle in inputs.step_by(self.inputs.topics()) {
+            for (sequence, steps) in self.test.sequences.iter().enumerate() {
+                let first = cycle + steps.slots.start;
+                self.history.steps.open.insert(first);
+                self.advance(
+                    Entity {
+                        first,
+                        sequence,
+                        step: 0,
+                        state: State::Ready,
+                        captures: Captures::new(),
+                        record_bytes,
+                    },
+                    &mut records,
+                )?;
+            }
+        }
+        self.send_with_faults(records)
+    }
+
+    pub(super) fn poll_entities(&mut self) -> Result<(), Fatal> {
+        self.entities.are_waiting &= !self.entities.open.is_empty();
+        if self.entities.open.is_empty() || !self.clock.has_reached(self.entities.next_scan) {
+            return Ok(());
+        }
+        self.entities.next_scan = self.now()
+            + SCAN_TIME_PER_ENTITY * u32::try_from(self.entities.open.len()).unwrap_or(0);
+        self.entities.are_waiting = false;
+        let mut records = Vec::new();
+        for entity in std::mem::take(&mut self.entities.open).into_values() {
+            self.advance(entity, &mut records)?;
+        }
+        self.send_with_faults(records)
+    }
+
+    /// Returns the current step and the later ones.
+    fn steps_of(&self, entity: &Entity) -> &'a [EntityStep] {
+        &self.test.sequences[entity.sequence].steps[entity.step..]
+    }
+
+    /// Returns the inputs of the current step.
+    fn inputs_of(&self, entity: &Entity) -> Range<usize> {
+        let cycle = entity.first - entity.first % self.inputs.topics();
+        let slots = &self.steps_of(entity)[0].slots;
+        cycle + slots.start..cycle + slots.end
+    }
+
+    /// Takes an entity as far as it can go now, and keeps it if it has steps left.
+    fn advance(&mut self, mut entity: Entity, records: &mut Vec<Input>) -> Result<(), Fatal> {
+        while !self.steps_of(&entity).is_empty() {
+            let is_done = match &mut entity.state {
+                State::Ready => {
+                    entity.state = self.begin_step(&entity, records)?;
+                    continue;
+                }
+                State::Running { copies: 0, has_succeeded, failure } => {
+                    if let Some(event) = failure
+                        .take()
+                        .filter(|event| !*has_succeeded || event.result == StepResult::Impossible)
+                    {
+                        return self.abandon(&entity, event);
+                    }
+                    entity.state = State::Delivering { committed_at: None };
+                    continue;
+                }
+                State::Running { .. } => false,
+                State::Delivering { .. } => self.is_delivered(&mut entity),
+                State::Waiting { until } => {
+                    self.entities.are_waiting = true;
+                    self.clock.has_reached(*until)
+                }
+            };
+            if !is_done {
+                self.entities.open.insert(entity.first, entity);
+                return Ok(());
+            }
+            entity.step += 1;
+            entity.state = State::Ready;
+        }
+        self.history.steps.open.remove(&entity.first);
+        self.history.active = self.now();
+        Ok(())
+    }
+
+    fn begin_step(&mut self, entity: &Entity, records: &mut Vec<Input>) -> Result<State, Fatal> {
+        let step = &self.steps_of(entity)[0];
+        let at = self.now();
+        let inputs = self.inputs_of(entity);
+        // The idle time restarts at the next poll, so that all entities of this one see the same.
+        self.history.active = at;
+        self.clock.record_progress();
+        for input in inputs.clone() {
+            let mut record = self.inputs.get_with(input, &entity.captures)?;
+            let key = record.key.as_ref().map(|key| key.escape_ascii().to_string().into());
+            self.history.observe(Observation::StepSent {
+                input,
+                at,
+                key,
+                partition: record.partition.clone(),
+            });
+            if let StepAction::Record = step.action {
+                record.pad(entity.record_bytes.min(self.inputs.limits.max_batch_bytes / 2));
+                records.push(record);
+            }
+        }
+        Ok(match step.action {
+            StepAction::Record => State::Delivering { committed_at: None },
+            StepAction::Wait(time) => {
+                let text = format!(
+                    "entity {} began to wait for {}",
+                    entity_number(entity.first),
+                    describe_duration(time)
+                );
+                self.history.steps.events.push(StepEvent {
+                    at,
+                    entity: entity.first,
+                    result: StepResult::Done,
+                    text,
+                });
+                State::Waiting { until: at + time }
+            }
+            StepAction::Request { .. } | StepAction::Sql { .. } | StepAction::Command(_) => {
+                for copy in 0..step.copies {
+                    let id = StepId {
+                        sequence: entity.sequence,
+                        step: entity.step,
+                        copy,
+                        entity: entity.first,
+                        input: inputs.clone().nth(copy),
+                    };
+                    self.actions
+                        .push(Action::RunStep(Task { id, captures: entity.captures.clone() }));
+                }
+                self.status.is_sending = true;
+                State::Running { copies: step.copies, has_succeeded: false, failure: None }
+            }
+        })
+    }
+
+    fn abandon(&mut self, entity: &Entity, event: StepEvent) -> Result<(), Fatal> {
+        if event.result == StepResult::Impossible && self.baseline.is_none() {
+            return Err(Fatal::Step(event.text));
+        }
+        for input in self.inputs_of(entity).end..self.history.entity_of(entity.first).end {
+            let submission = Submission::Failed(format!("was not sent, because {}", event.text));
+            self.history.observe(Observation::Submission { input, submission });
+        }
+        let steps = &mut self.history.steps;
+        steps.open.remove(&entity.first);
+        steps.abandoned.insert(entity.first);
+        steps.events.push(event);
+        Ok(())
+    }
+
+    /// Returns the records of an entity that the application must handle before the next step.
+    fn unhandled(&self, entity: &Entity, next: &EntityStep) -> Vec<&Record> {
+        let history = &self.history;
+        // A producer does not wait for the retries of a consumer before it writes the same topic.
+        let is_same_topic = next.origin == self.steps_of(entity)[0].origin;
+        let records = history.inputs[entity.first..self.inputs_of(entity).end]
+            .iter()
+            .flat_map(|trace| &trace.records);
+        records
+            .filter(|record| {
+                let topic = &record.partition.topic;
+                let is_read =
+                    self.test.is_input(topic) || self.normal().subscriptions.contains(topic);
+                is_read
+                    && !history.is_record_passed(record)
+                    && (!is_same_topic || self.normal().has_tokens(topic))
+            })
+            .collect()
+    }
+
+    fn is_delivered(&mut self, entity: &mut Entity) -> bool {
+        let [_, next, ..] = self.steps_of(entity) else { return true };
+        let history = &self.history;
+        let mut sent = entity.first..self.inputs_of(entity).end;
+        let traces = &history.inputs[self.inputs_of(entity)];
+        if traces.iter().any(|trace| trace.submission.is_none() && trace.records.is_empty())
+            || history.unreadable.range(sent.clone()).next().is_some()
+        {
+            return false;
+        }
+        let Some(since) = traces.first().map(|trace| trace.written) else { return true };
+        let has_effect = sent.any(|input| {
+            history.calls_of(input).any(|call| call.committed >= Some(since) && !call.is_read())
+                || history.inputs[input].outputs().any(|record| record.at >= since)
+        });
+        let unhandled = self.unhandled(entity, next);
+        if unhandled.is_empty() {
+            let State::Delivering { committed_at } = &mut entity.state else { return true };
+            let due = *committed_at.get_or_insert(self.now()) + HANDLER_TIME;
+            return has_effect || self.clock.has_reached(due);
+        }
+        let expects_commit = self.baseline.is_some()
+            && unhandled.iter().all(|record| !history.committed(&record.partition).is_empty());
+        let is_fetched = unhandled.iter().all(|record| {
+            let mut clients =
+                self.supervisor.running().filter_map(|instance| history.clients.get(&instance.id));
+            clients.any(|client| client.positions.get(&record.partition) > Some(&record.offset))
+        });
+        let may_be_done =
+            is_fetched && !self.supervisor.is_fault_active && !self.status.has_calls_in_flight;
+
+        may_be_done && self.clock.idle() >= if expects_commit { COMMIT_TIME } else { DELIVERY_TIME }
+    }
+}
