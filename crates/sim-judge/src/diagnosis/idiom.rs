@@ -36,10 +36,7 @@ pub fn fix(cause: Cause, store: &StoreKind) -> Option<String> {
             "read and change the value atomically, with {atomic_update}; to skip duplicates, write \
              a marker in the same step, with {insert_once}"
         ),
-        Cause::CheckThenAct => format!(
-            "check and write in one atomic step, with {atomic_update}; or repeat the condition in \
-             the write, and look at its result"
-        ),
+
         Cause::LockExpired => format!(
             "a pause can outlast any expiry, so make the write safe without the lock: write once \
              with {insert_once}, and change a value with {atomic_update}"

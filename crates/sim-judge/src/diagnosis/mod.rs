@@ -59,6 +59,7 @@ use crate::verdict::{Judgment, Problem, Violation, bad_rows, unfinished};
 use fix::Fix;
 pub(crate) use invariant::diagnose_invariant;
 pub use known_issue::KnownIssue;
+pub(crate) use ordering::diagnose_commit_race;
 pub use software::recognize;
 pub use timeline::{Fact, FactKind};
 

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use super::dependency::is_same_row;
 use super::entity::Entity;
-use super::{Cause, Evidence, Explanation};
+use super::{Cause, Diagnosis, Evidence, Explanation, Fact};
 use crate::call::{Access, Call, Protocol};
-use crate::history::{History, Logged, Name};
+use crate::claim::Kind;
+use crate::history::{Destination, History, Logged, Name};
 use crate::overwrites::StaleWrite;
 use crate::tokens::token;
-use crate::verdict::{diversions, stale_writes_to};
+use crate::verdict::{Violation, diversions, stale_writes_to};
 
 /// Returns whether a read and a write may concern the same row.
 fn may_conflict(read: &Call, write: &Call) -> bool {
@@ -128,6 +129,29 @@ pub fn late_commit(history: &History, input: usize) -> Option<Explanation> {
             )
         })
     })
+}
+
+/// Explains a missing output in a run without faults, if a reader came before a commit.
+pub fn diagnose_commit_race(
+    history: &History,
+    input: usize,
+    destination: &Destination,
+) -> Option<Diagnosis> {
+    let entity = Entity::new(history, [input], &[]);
+    let explanation = late_commit(history, input).or_else(|| entity.event_before_commit())?;
+    let loss = format!("input {} never reached {destination}", token(input));
+    let summary = format!("without faults, {loss}");
+    let mut timeline = entity.timeline(history.active);
+    timeline.extend(explanation.fact.clone());
+    timeline.sort_by_key(|fact| fact.at);
+    timeline.push(Fact::about(history.active, destination, loss, true));
+    let diagnosis = Diagnosis::of_explanation(
+        Violation::Claim(Kind::Lost),
+        summary,
+        timeline,
+        Some(&explanation),
+    );
+    Some(Diagnosis { count: 1, input: Some(input), ..diagnosis })
 }
 
 impl<'a> Evidence<'a> {

@@ -4,10 +4,11 @@
 
 mod check;
 mod invariant;
+mod race;
 mod unprocessed;
 
 pub use self::check::expects_fixed_inputs;
-pub use self::unprocessed::{end_of_outputs, random_loss};
+pub use self::unprocessed::end_of_outputs;
 use crate::baseline::Baseline;
 use crate::diagnosis::Diagnosis;
 use crate::history::Control;
@@ -41,6 +42,14 @@ pub fn find<'a>(runs: &'a [Finished], scope: &Scope) -> Option<Failure<'a>> {
     invariant::find(runs, scope)
         .or_else(|| unprocessed::find(runs, scope))
         .or_else(|| check::find(runs))
+        .or_else(|| race::find(runs, scope, |run| run.history.clock.is_simulated()))
+        .filter(|_| !share_files(runs, scope))
+}
+
+/// Looks for a loss in runs that differ, when nothing else explains that.
+pub fn random_loss<'a>(runs: &'a [Finished], scope: &Scope) -> Option<Failure<'a>> {
+    race::find(runs, scope, |_| true)
+        .or_else(|| unprocessed::random_loss(runs, scope))
         .filter(|_| !share_files(runs, scope))
 }
 

@@ -241,7 +241,7 @@ fn are_lost(run: &Finished, dropped: &[usize]) -> bool {
 
 /// Finds an application that drops other inputs in each run. It is the last explanation for runs
 /// that differ, because windows look the same until the event times are fixed.
-pub fn random_loss<'a>(runs: &'a [Finished], scope: &Scope) -> Option<Failure<'a>> {
+pub(super) fn random_loss<'a>(runs: &'a [Finished], scope: &Scope) -> Option<Failure<'a>> {
     let failures =
         Vec::from_iter(runs.iter().filter(|run| are_lost(run, &dropped_inputs(run, runs))));
     let [run, _, ..] = failures[..] else { return None };
@@ -254,7 +254,7 @@ pub fn random_loss<'a>(runs: &'a [Finished], scope: &Scope) -> Option<Failure<'a
         evidence,
         scope,
     )?;
-    (!super::share_files(runs, scope)).then_some(Failure { diagnosis, runs: failures })
+    Some(Failure { diagnosis, runs: failures })
 }
 
 /// Describes a run in which repeated inputs have outputs at first, and then none any more. An

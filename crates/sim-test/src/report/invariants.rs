@@ -46,9 +46,9 @@ pub fn rows(results: &Results) -> Vec<Row> {
             Condition::Sometimes
                 if all.iter().any(|evaluations| evaluations.seen.contains(&index)) =>
             {
-                "until it returned a row".into()
+                "which returned a row, as required".into()
             }
-            Condition::Sometimes => "without any row".into(),
+            Condition::Sometimes => "which has not returned a row".into(),
         };
         ("checked", format!("{:?}, {extent}", invariant.name))
     });

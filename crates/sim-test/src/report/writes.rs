@@ -44,9 +44,14 @@ pub fn rows(results: &Results) -> Vec<Row> {
 /// Names the outputs that the claim `reordered` does not cover.
 fn unordered(baseline: &Baseline) -> Option<String> {
     let others = baseline.judged.difference(&baseline.scope.named);
+    let others = others
+        .filter(|other| baseline.tables_with_order().all(|table| other.table() != Some(table)));
     let others: Vec<String> = others.map(ToString::to_string).collect();
     (baseline.scope.claims(Kind::Reordered) && !others.is_empty()).then(|| {
-        format!("the order in {}; it is judged only in topics of --output", others.join(" and "))
+        format!(
+            "the order in {}; it is judged in topics of --output, and in overwritten rows",
+            others.join(" and ")
+        )
     })
 }
 

@@ -45,6 +45,14 @@ pub struct StepContext<'s> {
     pub stores: &'s mut TrialStores,
     pub history: &'s mut History,
     pub servers: &'s [Server],
+    pub named_servers: &'s [Server],
+}
+
+impl<'s> StepContext<'s> {
+    fn servers_of(&self, step: &EntityStep) -> Vec<&'s Server> {
+        let Some(process) = &step.process else { return self.servers.iter().collect() };
+        self.named_servers.iter().filter(|server| server.instance.process() == process).collect()
+    }
 }
 
 struct Attempt {
@@ -225,7 +233,8 @@ impl<'a> StepRunner<'a> {
     ) -> Result<Work<'a>, InputError> {
         let Task { id, captures } = task;
         self.requests += 1;
-        let server = &context.servers[self.requests % context.servers.len()];
+        let servers = context.servers_of(self.step(*id));
+        let server = servers[self.requests % servers.len()];
         let input = self.inputs.get_with(id.input.unwrap_or(id.entity), captures)?;
         let bytes = encode(
             method,
@@ -351,8 +360,9 @@ impl<'a> StepRunner<'a> {
         self.finished.push(StepDone { entity: id.entity, result });
     }
 
-    fn can_start(&self, attempt: &Attempt, servers: &[Server]) -> bool {
+    fn can_start(&self, attempt: &Attempt, context: &StepContext<'_>) -> bool {
         let id = attempt.task.id;
+        let servers = context.servers_of(self.step(id));
         let has_room = self.running.len() < MAX_RUNNING || (id.copy > 0 && attempt.number == 1);
         matches!(self.step(id).action, StepAction::Sql { .. })
             || (has_room && !(servers.is_empty() && self.script.test.transport.needs_server()))
@@ -372,7 +382,7 @@ impl<'a> StepRunner<'a> {
         self.queued.extend(self.delayed.extract_if(.., |attempt| attempt.due <= now));
         let started = RealInstant::now();
         while started.elapsed() < MAX_BLOCKING_TIME
-            && self.queued.front().is_some_and(|next| self.can_start(next, context.servers))
+            && self.queued.front().is_some_and(|next| self.can_start(next, context))
             && let Some(attempt) = self.queued.pop_front()
         {
             self.start(attempt, context);

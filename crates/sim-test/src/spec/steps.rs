@@ -39,6 +39,7 @@ pub struct StepTable {
     framing: Option<Framing>,
     copies: Option<usize>,
     retry: Option<bool>,
+    pub process: Option<String>,
     store: Option<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     capture: BTreeMap<String, String>,
@@ -66,6 +67,8 @@ pub struct EntityStep {
     pub format: Format,
     pub copies: usize,
     pub retries: bool,
+    /// The process that gets its request, if the test does not choose it.
+    pub process: Option<String>,
     pub capture: BTreeMap<String, String>,
     /// The positions of its inputs in a cycle. A step that only prepares data has none.
     pub slots: Range<usize>,
@@ -97,6 +100,8 @@ pub enum StepError {
     CaptureName(String),
     #[error("sequence: expected a name of letters, digits, '-' and '_'")]
     SequenceName,
+    #[error("process: no [[test.process]] has the name {0:?}")]
+    Process(String),
     #[error("a sequence needs a step other than wait")]
     OnlyWaits,
     #[error("a test has at most {MAX_STEPS} steps")]
@@ -149,6 +154,7 @@ impl StepTable {
         allow("copies", self.copies.is_some(), &["topic", "request", "sql", "command"])?;
         allow("capture", !self.capture.is_empty(), &["request", "sql", "command"])?;
         allow("retry", self.retry.is_some(), &["request", "command"])?;
+        allow("process", self.process.is_some(), &["request"])?;
         allow("store", self.store.is_some(), &["sql"])?;
         if self.copies.is_some_and(|copies| !(1..=MAX_COPIES).contains(&copies)) {
             return Err(StepError::Copies);
@@ -250,6 +256,11 @@ impl Test {
         if let Some(name) = table.capture.keys().find(|name| !is_name(name) || is_taken(name)) {
             return Err(StepError::CaptureName(name.clone()).into());
         }
+        if let Some(name) = &table.process
+            && self.processes.iter().all(|process| process.name != *name)
+        {
+            return Err(StepError::Process(name.clone()).into());
+        }
         let mut common = self.spec.format_of_input(&origin);
         if table.topic.is_none() {
             common = Format { header: common.header, ..Format::default() };
@@ -284,6 +295,7 @@ impl Test {
             format,
             copies: table.copies.unwrap_or(1),
             retries: table.retry.unwrap_or(is_idempotent),
+            process: table.process.clone(),
             capture: table.capture.clone(),
             slots: 0..0,
             place: table.place.clone(),
@@ -316,6 +328,11 @@ impl Test {
             self.sequences.push(Sequence { steps, slots: start..end });
         }
         Ok(())
+    }
+
+    /// Returns whether a step sends its request to a process by name.
+    pub(crate) fn is_named_server(&self, process: &str) -> bool {
+        self.options.step.iter().any(|step| step.process.as_deref() == Some(process))
     }
 
     pub(crate) const fn has_steps(&self) -> bool {

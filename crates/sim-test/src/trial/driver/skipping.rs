@@ -27,6 +27,9 @@ const LONG_WAIT: Duration = Duration::from_secs(1);
 /// fraction of the time until the deadline, and by at most this much.
 const SLACK_DIVISOR: u32 = 20;
 const MAX_SLACK: Duration = Duration::from_millis(100);
+/// The most slack after a long time without a fault or any progress.
+const RESTING_SLACK: Duration = Duration::from_millis(500);
+const RESTING_TIME: Duration = Duration::from_mins(1);
 /// An application polls if it sets this many short timers in a row without any progress, as
 /// KafkaJS always does. Those timers get some slack in any wait.
 const POLLING_TIMERS: u32 = 8;
@@ -39,8 +42,9 @@ const MAX_MEASURED_REAL_TIME: Duration = Duration::from_secs(30);
 /// An outside server holds the clock without any CPU time, so this part of the real time counts.
 const HELD_TIME_DIVISOR: u32 = 2;
 
-fn slack(wait: Duration) -> Duration {
-    if wait > LONG_WAIT { (wait / SLACK_DIVISOR).min(MAX_SLACK) } else { Duration::ZERO }
+fn slack(wait: Duration, resting_time: Duration) -> Duration {
+    let most = if resting_time >= RESTING_TIME { RESTING_SLACK } else { MAX_SLACK };
+    if wait > LONG_WAIT { (wait / SLACK_DIVISOR).min(most) } else { Duration::ZERO }
 }
 
 /// Returns whether an attempt to reach a dependency has just failed.
@@ -154,7 +158,8 @@ impl Driver<'_> {
                 return Ok(firings);
             } else {
                 let limit = if is_due { self.cluster.now() + POLL_INTERVAL } else { until };
-                firings = self.skip(idle, limit, slack(until.since(started)))?;
+                firings =
+                    self.skip(idle, limit, slack(until.since(started), self.trial.resting_time()))?;
             }
             // An exchange of messages need never end.
             if is_due && (!is_ordered || real_start.elapsed() >= MAX_BUSY_TIME) {

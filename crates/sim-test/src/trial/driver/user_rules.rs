@@ -84,11 +84,13 @@ impl Driver<'_> {
     pub(super) fn poll_steps(&mut self) {
         let Some(steps) = &mut self.steps else { return };
         let servers = &self.trial.servers();
+        let named_servers = &self.trial.named_servers();
         steps.poll(&mut StepContext {
             cluster: &*self.cluster,
             stores: &mut self.stores,
             history: self.trial.history_mut(),
             servers,
+            named_servers,
         });
         if std::mem::take(&mut steps.has_written) {
             self.invalidate_queries();

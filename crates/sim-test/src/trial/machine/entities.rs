@@ -20,6 +20,8 @@ const HANDLER_TIME: Duration = Duration::from_millis(200);
 /// applies if the application usually commits, and outlasts the usual intervals.
 const DELIVERY_TIME: Duration = Duration::from_secs(6);
 const COMMIT_TIME: Duration = Duration::from_secs(70);
+/// How long a producer waits before it appends the next record of an entity to the same partition.
+const SAME_PARTITION_TIME: Duration = Duration::from_secs(1);
 /// Many entities are looked at less often.
 const SCAN_TIME_PER_ENTITY: Duration = Duration::from_micros(100);
 
@@ -256,6 +258,25 @@ impl<'a> App<'a> {
             .collect()
     }
 
+    /// Returns whether Kafka keeps the next step behind the current one, so that both can be in one
+    /// batch without a change of the outcome.
+    fn is_ordered_by_kafka(&self, entity: &Entity, next: &EntityStep) -> bool {
+        let inputs = self.inputs_of(entity);
+        let traces = &self.history.inputs;
+        let is_one_stage = self.baseline.is_some_and(|baseline| {
+            let normal = &baseline.history;
+            let mut topics = normal.subscriptions.iter().filter(|topic| !self.test.is_input(topic));
+            !baseline.buffers && !topics.any(|topic| normal.has_tokens(topic))
+        });
+        is_one_stage
+            && matches!(next.action, StepAction::Record)
+            && inputs.len() == 1
+            && next.copies == 1
+            && traces[inputs.start].key.is_some()
+            && traces[inputs.start].key == traces[inputs.end].key
+            && traces[inputs.start].partition == traces[inputs.end].partition
+    }
+
     fn is_delivered(&mut self, entity: &mut Entity) -> bool {
         let [_, next, ..] = self.steps_of(entity) else { return true };
         let history = &self.history;
@@ -267,6 +288,11 @@ impl<'a> App<'a> {
             return false;
         }
         let Some(since) = traces.first().map(|trace| trace.written) else { return true };
+        if self.is_ordered_by_kafka(entity, next)
+            && self.clock.has_reached(since + SAME_PARTITION_TIME)
+        {
+            return true;
+        }
         let has_effect = sent.any(|input| {
             history.calls_of(input).any(|call| call.committed >= Some(since) && !call.is_read())
                 || history.inputs[input].outputs().any(|record| record.at >= since)

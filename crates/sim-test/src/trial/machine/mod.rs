@@ -151,6 +151,14 @@ impl<'a> Trial<'a> {
         !self.app.needs_real_time
     }
 
+    /// Returns for how long the application has been idle with all its inputs, and without a fault.
+    pub fn resting_time(&self) -> Duration {
+        let app = &self.app;
+        let is_resting =
+            !app.supervisor.is_fault_active && app.are_inputs_allowed && app.unread(true).is_none();
+        if is_resting { app.clock.idle() } else { Duration::ZERO }
+    }
+
     /// Returns whether the trial is in a bounded wait that decides whether it has failed.
     pub fn suspects_failure(&self) -> bool {
         matches!(&self.script, Script::Rounds(rounds) if rounds.suspects_failure())
@@ -160,6 +168,13 @@ impl<'a> Trial<'a> {
     pub fn servers(&self) -> Vec<Server> {
         let role = self.app.history.server.as_ref();
         role.map(|role| self.app.supervisor.servers(&role.process)).unwrap_or_default()
+    }
+
+    /// Returns the same for each process that a step names.
+    pub fn named_servers(&self) -> Vec<Server> {
+        let App { test, supervisor, .. } = &self.app;
+        let named = test.processes.iter().filter(|process| test.is_named_server(&process.name));
+        named.flat_map(|process| supervisor.servers(&process.name)).collect()
     }
 
     /// # Errors

@@ -191,7 +191,9 @@ impl App<'_> {
         let process = instance.id.process();
         let normal = self.normal();
         let is_listening = instance.port.is_some();
-        if !is_listening && history.server.as_ref().is_some_and(|role| role.process == process) {
+        let is_server = test.is_named_server(process)
+            || history.server.as_ref().is_some_and(|role| role.process == process);
+        if is_server && !is_listening {
             return false;
         }
         // A server may create all its clients at its first request.
@@ -202,6 +204,14 @@ impl App<'_> {
         let is_only_reader = test.transport == Transport::Kafka && test.processes.len() == 1;
         if is_only_reader || (normal.is_consumer(process) && !connects_late) {
             return self.has_begun_to_read(&instance.id);
+        }
+        // In a saga, a server may begin to read its replies only after it has opened its port.
+        if test.has_steps()
+            && test.processes.len() > 1
+            && normal.inputs.is_empty()
+            && !instance.was_idle
+        {
+            return false;
         }
         let is_producer = self.baseline.is_some() || history.has_sent(process, Api::Produce);
         let is_connected = history.clients.contains_key(&instance.id);

@@ -438,7 +438,12 @@ impl<'a> App<'a> {
             // A command may use UDP, which does not show when the port is open.
             assumes_open: instance.was_idle && matches!(self.test.transport, Transport::Command(_)),
             // A port for metrics may open first, so another port counts only after the start.
-            accepts_other: role.map_or(instance.was_idle, |role| role.chooses_port),
+            accepts_other: role
+                .filter(|role| {
+                    let process = instance.id.process();
+                    role.process == process || !self.test.is_named_server(process)
+                })
+                .map_or(instance.was_idle, |role| role.chooses_port),
         });
         let probes: Vec<Probe> = probes.collect();
         if !probes.is_empty() {
@@ -457,7 +462,7 @@ impl<'a> App<'a> {
         });
         self.history.server = roles
             .filter(|role| self.wrong_servers.iter().all(|wrong| wrong.process != role.process))
-            .min_by_key(|role| role.chooses_port)
+            .min_by_key(|role| (!self.test.is_named_server(&role.process), role.chooses_port))
             .inspect(|role| debug!(role.process, "the inputs go to this process"));
     }
 }

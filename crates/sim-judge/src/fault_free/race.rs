@@ -1,0 +1,51 @@
+//! Finds an input that a race with a commit has lost without any fault.
+
+use super::Failure;
+use crate::claim::Kind;
+use crate::diagnosis::{Diagnosis, diagnose_commit_race};
+use crate::history::Trace;
+use crate::model::sinks;
+use crate::scope::Scope;
+use crate::trial::{End, Finished};
+
+/// Explains an input that lacks an output which it has in another run or pass.
+fn loss(run: &Finished, runs: &[Finished], scope: &Scope) -> Option<Diagnosis> {
+    let history = &run.history;
+    let count = (*history.passes.first()?).max(1);
+    let mut destinations = scope.named.iter().cloned().chain(sinks(history));
+    destinations.find_map(|destination| {
+        (0..count).filter(|input| history.is_finished(*input)).find_map(|input| {
+            let has_output = |trace: &Trace| !trace.arrivals(&destination).is_empty();
+            if history.inputs[history.entity_of(input)].iter().any(has_output) {
+                return None;
+            }
+            let mut copies = runs
+                .iter()
+                .flat_map(|other| other.history.inputs.iter().skip(input).step_by(count));
+            let trace = &history.inputs[input];
+            // Any other output may be a dead letter, or another right outcome.
+            copies.find(|copy| {
+                has_output(copy)
+                    && trace
+                        .outputs()
+                        .all(|record| copy.outputs_in(&record.partition.topic).next().is_some())
+                    && trace.rows.keys().all(|table| copy.rows.contains_key(table))
+            })?;
+            diagnose_commit_race(history, input, &destination)
+        })
+    })
+}
+
+/// Only the runs that `has_waited` accepts can show a loss.
+pub(super) fn find<'a>(
+    runs: &'a [Finished],
+    scope: &Scope,
+    has_waited: impl Fn(&Finished) -> bool,
+) -> Option<Failure<'a>> {
+    Kind::Lost.bound(&scope.claims).filter(|bound| *bound == 0)?;
+    let settled = runs.iter().filter(|run| run.end == End::Settled);
+    let mut failures = Vec::from_iter(settled.filter(|run| loss(run, runs, scope).is_some()));
+    failures.sort_by_key(|run| !has_waited(run));
+    let first = failures.first().filter(|run| has_waited(run))?;
+    Some(Failure { diagnosis: loss(first, runs, scope)?, runs: failures })
+}
