@@ -27,7 +27,9 @@ impl Postmaster {
         is_interrupted: fn() -> bool,
     ) -> io::Result<Postmaster> {
         let log = data.with_extension("log");
+        let spawning = seedlog_supervisor::lock_spawning();
         let child = clock.spawn(command.stderr(create_private_file(&log)?))?;
+        drop(spawning);
         let mut postmaster = Postmaster { process: ServerProcess::new(child, clock) };
         if postmaster.process.wait_until(|| is_ready(data), is_interrupted)? != Startup::Ready {
             return Err(logged_error(&String::from_utf8_lossy(&fs::read(log)?)));

@@ -24,6 +24,7 @@ pub use product::{ErrorCode, Idioms, Product, Site, Variable, Words};
 pub use redis::REDIS;
 pub use seedlog_postgres::{QueryError, ResultColumn, ResultSet, SqlSession, ValueKind};
 pub use seedlog_proxy::ErrorKind;
+pub use seedlog_supervisor::lock_spawning;
 pub use snapshot::{Column, Reader, Row, Snapshot, Table};
 pub use store::{Facts, InitialData, Placeholders, Settings, Store, TrialStore, url_encoded};
 

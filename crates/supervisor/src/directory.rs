@@ -85,6 +85,7 @@ impl Directory {
         DirBuilder::new().mode(0o700).create(&path)?;
         let handle = File::open(&path)?;
         let (reader, writer) = io::pipe()?;
+        let _spawning = crate::lock_spawning();
         let remover = waiting_shell(&path, cleanup.before_removal, REMOVE).stdin(reader).spawn()?;
         let watchdog = waiting_shell(&path, cleanup.before_kill, KILL_GROUP)
             .stdin(Stdio::piped())
@@ -114,6 +115,7 @@ impl Directory {
     ) -> io::Result<ServerProcess> {
         let log = create_private_file(log)?;
         self.supervise(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log));
+        let _spawning = crate::lock_spawning();
         Ok(ServerProcess::new(clock.spawn_server(command)?, clock))
     }
 

@@ -15,5 +15,5 @@ mod tests;
 
 pub use directory::{Cleanup, Directory};
 pub use files::{copy_tree, create_private_file, find_program};
-pub use process::{ServerProcess, Startup};
+pub use process::{ServerProcess, Startup, lock_spawning};
 pub use random::random_id;

@@ -1,6 +1,7 @@
 //! Waits until a server is ready, and stops it.
 
 use std::process::ExitStatus;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
@@ -80,4 +81,11 @@ impl Drop for ServerProcess {
     fn drop(&mut self) {
         let _ = self.stop(Signal::SIGKILL);
     }
+}
+
+/// Keeps other threads from starting a process. `sim test` marks an application by changing a
+/// resource limit while it starts. A server that inherited the mark would be killed with it.
+pub fn lock_spawning() -> MutexGuard<'static, ()> {
+    static SPAWNING: Mutex<()> = Mutex::new(());
+    SPAWNING.lock().unwrap_or_else(PoisonError::into_inner)
 }

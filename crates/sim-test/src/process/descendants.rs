@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use nix::unistd::Pid;
 use seedlog_clock::{Clock, Observer};
+use seedlog_stores::lock_spawning;
 
 use super::lock;
 
@@ -28,9 +29,6 @@ const TICK_MILLIS: u64 = 10;
 const TCP_ESTABLISHED: &str = "01";
 const TCP_SYN_SENT: &str = "02";
 const TCP_LISTEN: &str = "0A";
-
-/// Held while a process starts, because it inherits the mark from the limits of this process.
-static SPAWNING: Mutex<()> = Mutex::new(());
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProcessTag(u64);
@@ -91,7 +89,7 @@ impl Tracker {
     ) -> io::Result<Spawned> {
         let number = self.started.fetch_add(1, Ordering::Relaxed) % MAX_TAGS;
         let tag = ProcessTag(self.prefix * MAX_TAGS + number);
-        let _spawning = lock(&SPAWNING);
+        let _spawning = lock_spawning();
         let previous = replace_limit(tag.0);
         let is_marked = ProcessTag::of(Pid::this()) == Some(tag);
         let child = match observer {
@@ -136,7 +134,7 @@ impl Tracker {
 
 /// Starts a command that belongs to no group.
 pub fn spawn_untagged(command: &mut Command) -> io::Result<Child> {
-    let _spawning = lock(&SPAWNING);
+    let _spawning = lock_spawning();
     command.spawn()
 }
 

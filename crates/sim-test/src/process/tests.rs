@@ -137,3 +137,22 @@ fn the_activity_of_descendants_is_visible() {
     group.signal(Signal::SIGKILL);
     assert!(becomes_true(|| !group.has_processes()) && group.busy_time() > busy);
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_server_that_starts_beside_an_application_does_not_get_its_mark() {
+    let limit = || {
+        let _spawning = seedlog_stores::lock_spawning();
+        nix::sys::resource::getrlimit(nix::sys::resource::Resource::RLIMIT_LOCKS).unwrap()
+    };
+    let unmarked = limit();
+    let commands = std::thread::spawn(|| {
+        let fixture = Fixture::new();
+        (0..10).for_each(|_| drop(fixture.run("true").unwrap()));
+    });
+    while !commands.is_finished() {
+        assert_eq!(limit(), unmarked);
+        std::thread::yield_now();
+    }
+    commands.join().unwrap();
+}
