@@ -21,6 +21,7 @@ jobs:
           - examples
           - replays
           - stores
+          - services
           - both-clocks
           - repetition
           - compare-clocks

@@ -9,6 +9,8 @@ mod kafka;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod records;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod user_rules;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod verdicts;
 
 use std::io::Write as _;

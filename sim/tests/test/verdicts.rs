@@ -9,16 +9,16 @@ use std::process::Command;
 use super::application::project;
 use super::{finish, sim, skip_without_namespaces, start};
 
-const KILL: &str = "[[test.fault]]\naction = 'kill'\nprocess = 'billing'\nwhen = 'before'\n\
+pub const KILL: &str = "[[test.fault]]\naction = 'kill'\nprocess = 'billing'\nwhen = 'before'\n\
                     request = 'Produce'\nafter-inputs = 3\n";
 
 #[track_caller]
-fn expect((code, output): (Option<i32>, String), expected_code: i32, text: &str) -> String {
+pub fn expect((code, output): (Option<i32>, String), expected_code: i32, text: &str) -> String {
     assert!(code == Some(expected_code) && output.contains(text), "{code:?}: {output}");
     output
 }
 
-fn run(directory: &Path, args: &[&str]) -> (Option<i32>, String) {
+pub fn run(directory: &Path, args: &[&str]) -> (Option<i32>, String) {
     finish(sim(directory).args(args).spawn().expect("sim starts"))
 }
 

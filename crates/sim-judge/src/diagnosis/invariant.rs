@@ -130,6 +130,32 @@ impl<'a> Failure<'a> {
         })
     }
 
+    /// Returns the last writes without a token, such as those of a timer, to the queried tables in
+    /// which the entity has a row that none of its own calls has written.
+    fn anonymous_writes(&self) -> Vec<&'a Call> {
+        let Entity { history, inputs, .. } = &self.entity;
+        let mut writes = Vec::from_iter(
+            history
+                .calls
+                .iter()
+                .rev()
+                .filter(|call| {
+                    let table = &call.operation.object;
+                    let mut traces = inputs.iter().map(|input| &history.inputs[*input]);
+                    call.has_effect()
+                        && !call.has_tokens()
+                        && call.committed <= Some(self.rows.at)
+                        && self.invariant.guards(&destination_of(call))
+                        && traces
+                            .any(|trace| trace.written <= call.at && trace.rows.contains_key(table))
+                        && self.writes().all(|own| own.operation.object != *table)
+                })
+                .take(LAST_WRITES),
+        );
+        writes.reverse();
+        writes
+    }
+
     fn diagnosis(&self, explanation: Option<Explanation>) -> Diagnosis {
         let Failure { invariant, rows, entity } = self;
         let history = entity.history;
@@ -140,6 +166,7 @@ impl<'a> Failure<'a> {
             None => Destination::Topic("invariants".into()),
         };
         let mut timeline = entity.timeline(rows.repaired_at.unwrap_or(rows.at));
+        timeline.extend(super::calls::of_entity(&self.anonymous_writes()));
         timeline.extend(explanation.as_ref().and_then(|found| found.fact.clone()));
         let when = if invariant.condition == Condition::NeverAtRest { " at rest" } else { "" };
         let row = rows.rows.first().map_or("", String::as_str);

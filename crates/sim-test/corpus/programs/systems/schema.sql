@@ -1,0 +1,10 @@
+CREATE TABLE seats (id text PRIMARY KEY, holder text);
+CREATE TABLE tickets (id text PRIMARY KEY, seat text);
+CREATE TABLE apologies (id text PRIMARY KEY);
+CREATE TABLE polls (id text PRIMARY KEY, total integer);
+CREATE TABLE votes (id text PRIMARY KEY, poll text);
+CREATE TABLE bookings (id text PRIMARY KEY);
+CREATE TABLE deposits (id text PRIMARY KEY);
+CREATE TABLE fees (booking text);
+CREATE TABLE pages (id text PRIMARY KEY, revision integer, edit text);
+CREATE TABLE outbox (id text PRIMARY KEY, number bigserial, is_sent boolean DEFAULT false);

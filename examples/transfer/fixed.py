@@ -1,0 +1,40 @@
+"""Books each transfer as a debit and a credit.
+
+Fix: both entries are written in one transaction.
+"""
+
+import json
+import os
+
+import psycopg
+from confluent_kafka import Consumer, KafkaException
+
+db = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
+consumer = Consumer(
+    {
+        "bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"],
+        "group.id": "bookkeeping",
+        "auto.offset.reset": "earliest",
+        "enable.auto.commit": False,
+    }
+)
+
+
+def book(transfer: str, amount: int) -> None:
+    insert = "INSERT INTO entries VALUES (%s, %s, %s) ON CONFLICT DO NOTHING"
+    with db.transaction():
+        db.execute(insert, (transfer, "checking", -amount))
+        db.execute(insert, (transfer, "savings", amount))
+
+
+# Any exception ends the process, and the uncommitted records are delivered again.
+consumer.subscribe(["transfers"])
+while True:
+    message = consumer.poll(5)
+    if message is None:
+        continue
+    if message.error():
+        raise KafkaException(message.error())
+    request = json.loads(message.value() or b"")
+    book(request["id"], request["amount"])
+    consumer.commit(message=message, asynchronous=False)
