@@ -58,6 +58,27 @@ impl Outcome {
     }
 }
 
+/// Describes alternatives that different steps of one entity reach without faults. That is right for
+/// two withdrawals and wrong for one order, so an invariant has to judge it.
+pub fn unjudged_alternatives(scope: &Scope, normal: &History) -> Option<String> {
+    (0..normal.inputs.len()).find_map(|input| {
+        let outcome = Outcome::of(scope, normal, input);
+        let step = |reached: &Alternative| {
+            normal.copies_of(normal.entity_of(input).start + reached.position)
+        };
+        outcome.0.iter().filter(|_| !scope.has_invariants()).find_map(|one| {
+            let other = outcome
+                .in_group(one.group)
+                .find(|other| other.destination != one.destination && step(other) != step(one))?;
+            Some(format!(
+                "without faults, different steps of one entity reach both {} and {}; one-of \
+applies to each input, so add an invariant that says what is right",
+                one.destination, other.destination
+            ))
+        })
+    })
+}
+
 /// Returns how many copies of an input have an output in a destination.
 pub fn copies_with(history: &History, input: usize, destination: &Destination) -> usize {
     history.inputs[history.copies_of(input)]

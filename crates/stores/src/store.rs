@@ -100,6 +100,7 @@ pub trait TrialStore: Reader + Send {
     }
 
     /// Is like `read` for a store without SQL, but returns exactly the data that a client can see.
+    /// A collection has one column, with the JSON of each document.
     fn read_all(&mut self) -> Result<Option<Snapshot>, StoreError> {
         self.read()
     }

@@ -94,7 +94,8 @@ impl<'a> Entity<'a> {
         let mut facts = timeline::in_order(&facts);
         facts.retain(|fact| fact.at <= until);
         facts.dedup_by(|later, earlier| {
-            let is_repeated = later.text == earlier.text;
+            let is_repeated = later.text == earlier.text
+                && (later.kind == FactKind::Fetch || later.is_problem || later.at == earlier.at);
             earlier.times += usize::from(is_repeated && later.at != earlier.at);
             is_repeated
         });

@@ -146,8 +146,10 @@ impl<'a> Failure<'a> {
                         && !call.has_tokens()
                         && call.committed <= Some(self.rows.at)
                         && self.invariant.guards(&destination_of(call))
-                        && traces
-                            .any(|trace| trace.written <= call.at && trace.rows.contains_key(table))
+                        && traces.any(|trace| {
+                            trace.written <= call.at
+                                && trace.rows.contains_key(&destination_of(call))
+                        })
                         && self.writes().all(|own| own.operation.object != *table)
                 })
                 .take(LAST_WRITES),

@@ -490,6 +490,7 @@ impl<'a> Evidence<'a> {
         }
         match problem.kind {
             Kind::Lost | Kind::Duplicated if self.may_be_due_to_other_step(problem) => None,
+            Kind::Lost if self.may_be_other_outcome(input) => None,
             Kind::Lost => self.explain_loss(problem).map(|found| self.with_shutdown(found, input)),
             Kind::Duplicated => self.explain_duplicate(problem),
             Kind::Reordered => self.explain_order(problem),

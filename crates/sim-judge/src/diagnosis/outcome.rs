@@ -7,9 +7,10 @@ use seedlog::time::Instant;
 use super::entity::Entity;
 use super::{Cause, Diagnosis, Evidence, Explanation, Fact, timeline, timeline_of};
 use crate::claim::Kind;
+use crate::history::Fetch;
 use crate::overwrites::StaleWrite;
 use crate::tokens::token;
-use crate::verdict::{Problem, Violation, both_alternatives, dirty_read};
+use crate::verdict::{Problem, Violation, both_alternatives, dirty_read, one_of_for};
 
 impl<'a> Evidence<'a> {
     /// Explains an output that no claim allows.
@@ -25,7 +26,7 @@ impl<'a> Evidence<'a> {
         let end = facts.last().map_or(history.active, |last| last.at);
         let explanation;
         let effect = if let Some([one, other]) = both_alternatives(baseline, history, input) {
-            explanation = entity.check_then_act(|_| true);
+            explanation = entity.check_then_act(|_| true).or_else(|| self.decided_again(input));
             facts.push(Fact::about(
                 end,
                 &one,
@@ -56,6 +57,40 @@ impl<'a> Evidence<'a> {
                 explanation.as_ref(),
             )
         })
+    }
+
+    /// Returns the fetch in which an input came again from the same topic.
+    fn repeated_fetch(&self, input: usize) -> Option<&'a Fetch> {
+        let fetches = &self.history.inputs[input].fetches;
+        fetches.iter().rfind(|later| {
+            fetches.iter().any(|first| first.topic == later.topic && first.at < later.at)
+        })
+    }
+
+    /// Explains two alternatives of which one was written before a redelivery, and one after it.
+    fn decided_again(&self, input: usize) -> Option<Explanation> {
+        let fetch = self.repeated_fetch(input)?;
+        let [one, other] =
+            both_alternatives(self.baseline, self.history, input)?.map(|destination| {
+                let arrivals = self.history.inputs[input].arrivals(&destination);
+                let calls = self.history.calls_of(input).filter(|call| {
+                    call.has_effect() && destination.table() == Some(&call.operation.object)
+                });
+                calls.map(|call| call.at).chain(arrivals).min().map(|at| at < fetch.at)
+            });
+        (one? != other?).then(|| Explanation::new(Cause::Reprocessing, &fetch.by))
+    }
+
+    /// Returns whether a lost input has another output, which some also get at their first delivery.
+    pub(super) fn may_be_other_outcome(&self, input: usize) -> bool {
+        let has_other = |input| one_of_for(self.baseline, self.history, input).is_some();
+        has_other(input)
+            && self.history.calls_of(input).all(|call| call.failure.is_none())
+            && self.history.batches_of(input).all(|batch| batch.acknowledged().is_some())
+            && self
+                .judgment
+                .of(Kind::Lost)
+                .any(|loss| self.repeated_fetch(loss.input).is_none() && has_other(loss.input))
     }
 
     /// Returns the write that has put an older value into the row of a problem.

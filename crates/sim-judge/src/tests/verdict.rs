@@ -152,7 +152,8 @@ fn the_order_of_outputs_without_keys_is_not_judged() {
     });
     assert!(unjudged_order(&spread, &claims).is_some_and(|reason| reason.contains("have no key")));
     assert!(
-        unjudged_order(&inserter(), &claims).is_some_and(|reason| reason.contains("has no order"))
+        unjudged_order(&inserter(), &claims)
+            .is_some_and(|reason| reason.contains("no row is overwritten"))
     );
     assert_eq!(unjudged_order(&copier(), &claims), None);
 }

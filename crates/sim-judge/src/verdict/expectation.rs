@@ -19,7 +19,9 @@ pub struct Expectation<'a> {
 
 impl<'a> Expectation<'a> {
     pub fn of(baseline: &'a Baseline, history: &History, input: usize) -> Expectation<'a> {
-        let base = match matching_copy(baseline, history, input) {
+        let base = match matching_copy(baseline, history, input)
+            .or_else(|| swapped_copy(baseline, history, input))
+        {
             Some(copy) => copy,
             None if let Some(outputs) = other_outcome(baseline, history, input) => {
                 return Expectation { outputs: Cow::Owned(outputs), normal: None };
@@ -61,6 +63,28 @@ fn matching_copy(baseline: &Baseline, history: &History, input: usize) -> Option
             *copy == base,
         )
     })
+}
+
+/// Returns the copy with the same alternatives, if the copies have only exchanged their outcomes.
+fn swapped_copy(baseline: &Baseline, history: &History, input: usize) -> Option<usize> {
+    let normal = &baseline.history;
+    let base = input % baseline.count();
+    let alternatives = |history: &History, input: usize| {
+        let mut all = destinations_of(&history.inputs[input]);
+        all.retain(|destination| baseline.scope.group_of(destination).is_some());
+        all
+    };
+    let of_copies = |history: &History, input| {
+        let mut all =
+            Vec::from_iter(history.copies_of(input).map(|copy| alternatives(history, copy)));
+        all.sort();
+        all
+    };
+    baseline.model.competition.shares(input).next()?;
+    let own = alternatives(history, input);
+    let is_swapped =
+        own != alternatives(normal, base) && of_copies(history, input) == of_copies(normal, base);
+    normal.copies_of(base).find(|copy| is_swapped && alternatives(normal, *copy) == own)
 }
 
 /// Returns the outputs that are due if the entity has another alternative than without faults.
@@ -152,33 +176,37 @@ pub fn both_alternatives(
 
 /// Returns the `one-of` line that would accept an output in the place of a missing one.
 pub fn proposed_one_of(baseline: &Baseline, history: &History) -> Option<String> {
+    (0..history.inputs.len()).find_map(|input| one_of_for(baseline, history, input))
+}
+
+/// Returns the same for one input.
+pub fn one_of_for(baseline: &Baseline, history: &History, input: usize) -> Option<String> {
     let name = |destination: &Destination| match destination {
         Destination::Topic(name) | Destination::Table(name) => Some(name.to_string()),
         Destination::Route(route) => Some(route.to_string()),
         Destination::Sink => None,
     };
-    (0..history.inputs.len()).find_map(|input| {
-        let mut missing = super::missing(baseline, history, input).into_iter();
-        let lacking =
-            missing.rfind(|destination| history.inputs[input].arrivals(destination).is_empty())?;
-        let mut others = Vec::new();
-        for input in history.entity_of(input) {
-            let trace = &history.inputs[input];
-            let usual = destinations_of(&baseline.history.inputs[input % baseline.count()]);
-            for destination in destinations_of(trace).difference(&usual) {
-                let is_internal = destination
-                    .table()
-                    .and_then(|table| baseline.role(table))
-                    .is_some_and(|role| role != model::Role::Sink);
-                let is_for_failures = model::diversion(&name(destination)?)
-                    .is_some_and(|choice| choice.role != model::Diversion::Failures);
-                if !is_internal && !is_for_failures {
-                    others.push((trace.arrivals(destination), name(destination)?));
-                }
+    let mut missing = super::missing(baseline, history, input).into_iter();
+    let lacking =
+        missing.rfind(|destination| history.inputs[input].arrivals(destination).is_empty())?;
+    let mut others = Vec::new();
+    for input in history.entity_of(input) {
+        let trace = &history.inputs[input];
+        let usual = destinations_of(&baseline.history.inputs[input % baseline.count()]);
+        for destination in destinations_of(trace).difference(&usual) {
+            let is_internal = destination
+                .table()
+                .and_then(|table| baseline.role(table))
+                .is_some_and(|role| role != model::Role::Sink);
+            let is_for_failures = model::diversion(&name(destination)?)
+                .is_some_and(|choice| choice.role != model::Diversion::Failures);
+            if !is_internal && !is_for_failures {
+                others.push((trace.arrivals(destination), name(destination)?));
             }
         }
-        let (_, last) =
-            others.into_iter().max().filter(|_| baseline.scope.group_of(&lacking).is_none())?;
-        Some(format!("one-of = [[{:?}, {last:?}]]", name(&lacking)?))
-    })
+    }
+    let (_, last) = others.into_iter().max().filter(|_| {
+        baseline.scope.group_of(&lacking).is_none() && !baseline.model.competition.has(&lacking)
+    })?;
+    Some(format!("one-of = [[{:?}, {last:?}]]", name(&lacking)?))
 }

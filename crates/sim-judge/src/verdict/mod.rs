@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::dirty_read::dirty_read;
 pub use self::exhaustion::may_be_exhausted;
-pub use self::expectation::{Expectation, both_alternatives, proposed_one_of};
+pub use self::expectation::{Expectation, both_alternatives, one_of_for, proposed_one_of};
 pub use self::incremental::IncrementalJudge;
 use self::incremental::Revision;
 pub use self::missing_output::is_dead_letter;
@@ -34,6 +34,7 @@ use crate::claim::{Claim, Kind};
 use crate::content::{Change, Deviation, InputIn, Stability};
 use crate::history::{BadRows, Check, Destination, History, Name, Record, Trace};
 use crate::model::{Role, TopicRole, has_only_expiring_flags, is_for_dead_letters};
+pub use crate::outcome::unjudged_alternatives;
 use crate::tokens::COMMON_PREFIX_TOKENS;
 
 /// How an input ended.

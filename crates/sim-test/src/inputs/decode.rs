@@ -106,7 +106,7 @@ impl Decoder<'_> {
             let bytes = framed.as_deref().or(bytes)?;
             Some(
                 self.with_schema(codec.as_ref(), bytes)
-                    .map_or(bytes.into(), |json| super::bind::plain(&json).into()),
+                    .map_or(bytes.into(), |json| super::bind::plain(&with_decimals(json)).into()),
             )
         };
         [
@@ -137,4 +137,18 @@ impl Decoder<'_> {
 /// Adds the fields of a value that has just been read.
 pub fn add_column(fields: &mut Fields, column: &str, value: Option<&[u8]>) {
     add_column_at(fields, column, value, wall_clock());
+}
+
+/// Turns decoded decimals into numbers, because SQLite orders any text above all numbers.
+fn with_decimals(value: Value) -> Value {
+    match value {
+        Value::String(text) if text.contains('.') || text.starts_with('-') => {
+            text.parse().map_or(Value::String(text), Value::Number)
+        }
+        Value::Array(items) => items.into_iter().map(with_decimals).collect(),
+        Value::Object(fields) => {
+            fields.into_iter().map(|(name, value)| (name, with_decimals(value))).collect()
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value,
+    }
 }

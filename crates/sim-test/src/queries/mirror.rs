@@ -4,10 +4,10 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
-use seedlog_sim_judge::fields::guess;
 use seedlog_stores::{
     MONGODB, Product, QueryError, ResultColumn, ResultSet, SqlSession, Table, ValueKind,
 };
+use serde_json::{Map, Value};
 
 use super::sqlite::{Sqlite, query_error};
 use crate::dependency::TrialStores;
@@ -41,19 +41,40 @@ fn empty_table<'n>(names: impl IntoIterator<Item = &'n str>) -> ResultSet {
     table
 }
 
+/// Returns the table with all data of a store that has no schema.
+fn general_table(product: &Product) -> &'static str {
+    if *product == MONGODB { "documents" } else { "keys" }
+}
+
 /// Adds a row with the JSON of each document.
 fn add_documents(table: &Table, all: &mut ResultSet) {
-    for row in &table.rows {
-        let fields = table
-            .columns
-            .iter()
-            .zip(&row.values)
-            .filter_map(|(column, value)| Some((column.name.clone(), guess(value.as_ref()?))));
-        all.rows.push(vec![
-            Some(table.name.clone().into()),
-            Some(serde_json::Value::from_iter(fields).to_string().into()),
-        ]);
-    }
+    let name = || Some(table.name.clone().into());
+    all.rows.extend(table.rows.iter().map(|row| vec![name(), row.values[0].clone()]));
+}
+
+/// The values of a row, by the names of their columns.
+type NamedValues = Vec<(String, Option<Vec<u8>>)>;
+
+/// Returns the top-level fields of a document. SQLite has 1 and 0 for `true` and `false`.
+fn fields_of(json: &[u8]) -> NamedValues {
+    let fields: Map<String, Value> = serde_json::from_slice(json).unwrap_or_default();
+    let text = |value: Value| match value {
+        Value::Null => None,
+        Value::Bool(flag) => Some(u8::from(flag).to_string()),
+        Value::String(text) => Some(text),
+        Value::Number(_) | Value::Array(_) | Value::Object(_) => Some(value.to_string()),
+    };
+    fields.into_iter().map(|(name, value)| (name, text(value).map(Into::into))).collect()
+}
+
+fn named_rows(product: &Product, table: &Table) -> Vec<NamedValues> {
+    let rows = table.rows.iter().map(|row| {
+        if *product == MONGODB {
+            return fields_of(row.values[0].as_deref().unwrap_or_default());
+        }
+        table.columns.iter().map(|column| column.name.clone()).zip(row.values.clone()).collect()
+    });
+    rows.collect()
 }
 
 /// Adds a row for each string, field and member of some keys.
@@ -105,6 +126,9 @@ impl<'a> Mirror<'a> {
     pub fn table_names(&self) -> BTreeSet<String> {
         let mut names = BTreeSet::from_iter(self.owners.keys().cloned());
         names.extend(self.relations.values().flat_map(BTreeMap::keys).cloned());
+        for product in self.test.products().filter(|product| !product.is_relational()) {
+            names.insert(general_table(product).into());
+        }
         names.extend(lock(self.known).values().flat_map(BTreeMap::keys).cloned());
         names
     }
@@ -179,11 +203,14 @@ impl<'a> Mirror<'a> {
         let tables = snapshot.ok_or(QueryError::Unavailable)?.tables;
         let mut known = lock(self.known);
         let schema = known.entry(store).or_default();
-        for table in &tables {
-            for column in &table.columns {
-                let columns = schema.entry(table.name.clone()).or_default();
-                if !columns.iter().any(|name| name.eq_ignore_ascii_case(&column.name)) {
-                    columns.push(column.name.clone());
+        let rows = BTreeMap::from_iter(
+            tables.iter().map(|table| (&table.name, named_rows(product, table))),
+        );
+        for (&table, rows) in &rows {
+            for (column, _) in rows.iter().flatten() {
+                let columns = schema.entry(table.clone()).or_default();
+                if !columns.iter().any(|name| name.eq_ignore_ascii_case(column)) {
+                    columns.push(column.clone());
                 }
             }
         }
@@ -192,20 +219,15 @@ impl<'a> Mirror<'a> {
         for (table, columns) in &schema {
             for name in self.names_of(product, table)? {
                 let mut content = empty_table(columns.iter().map(String::as_str));
-                if let Some(source) = tables.iter().find(|source| source.name == *table) {
-                    let positions =
-                        Vec::from_iter(columns.iter().map(|name| {
-                            source.columns.iter().position(|column| column.name == *name)
-                        }));
-                    content.rows.extend(source.rows.iter().map(|row| {
-                        positions.iter().map(|position| row.values[(*position)?].clone()).collect()
-                    }));
+                for row in rows.get(table).into_iter().flatten() {
+                    let value = |column| row.iter().find(|(name, _)| name == column)?.1.clone();
+                    content.rows.push(columns.iter().map(value).collect());
                 }
                 self.sqlite.set_table(&name, content).map_err(query_error)?;
             }
         }
         let is_mongodb = *product == MONGODB;
-        let general = if is_mongodb { "documents" } else { "keys" };
+        let general = general_table(product);
         for name in
             self.names_of(product, general)?.into_iter().filter(|_| !schema.contains_key(general))
         {

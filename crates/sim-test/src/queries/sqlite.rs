@@ -50,9 +50,9 @@ fn value_of(bytes: Option<&[u8]>, kind: ValueKind) -> Value {
     match (bytes, kind) {
         (None, _) => Value::Null,
         (Some(flag), ValueKind::Boolean) => (flag == b"t").into(),
-        // MongoDB has flags as words, and MySQL as bits.
-        (Some(b"true" | [1]), ValueKind::Number) => true.into(),
-        (Some(b"false" | [0]), ValueKind::Number) => false.into(),
+        // MySQL has flags as bits.
+        (Some([1]), ValueKind::Number) => true.into(),
+        (Some([0]), ValueKind::Number) => false.into(),
         (Some(bytes), _) => {
             String::from_utf8(bytes.into()).map_or_else(|_| Value::Blob(bytes.into()), Value::Text)
         }
@@ -80,6 +80,10 @@ pub fn query_error(error: rusqlite::Error) -> QueryError {
     // SQLite has one code for all mistakes in a statement.
     if message.starts_with("no such table") || message.starts_with("no such column") {
         QueryError::Undefined(message)
+    } else if message == "malformed JSON" {
+        QueryError::Rejected(format!(
+            "{message}; select the topic first, add json_valid(value), or pass its schema"
+        ))
     } else {
         QueryError::Rejected(message)
     }

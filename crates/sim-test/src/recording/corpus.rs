@@ -15,7 +15,7 @@ use crate::claim::Kind;
 use crate::history::{Check, Destination};
 
 use crate::rules::Rule;
-use crate::trial::Finished;
+use crate::trial::{End, Finished};
 
 struct Case {
     name: String,
@@ -147,6 +147,8 @@ proptest! {
                 let checks = &recording.trials[id].history.observed.checks;
                 checks.last().is_none_or(|check| check.failure.is_none())
             });
+            // A run that was stopped early was never at rest.
+            trials.retain(|id| !matches!(recording.trials[id].end, End::Aborted(_)));
             let chosen = trials[(run.index(trials.len()) + number) % trials.len()];
             let outcome = recording.judge(&|_, trial| {
                 if trial.id == chosen {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::Row;
 use crate::baseline::Baseline;
 use crate::coverage::Coverage;
-use crate::history::BadRows;
+use crate::history::{BadRows, Destination};
 use crate::invariant::{Condition, Invariant};
 use crate::search::Results;
 
@@ -50,9 +50,23 @@ pub fn rows(results: &Results) -> Vec<Row> {
             }
             Condition::Sometimes => "which has not returned a row".into(),
         };
-        ("checked", format!("{:?}, {extent}", invariant.name))
+        let note = if reads_no_topic(baseline, invariant) {
+            "; it names no topic that had records without faults, so check the spelling"
+        } else {
+            ""
+        };
+        ("checked", format!("{:?}, {extent}{note}", invariant.name))
     });
     rows.collect()
+}
+
+fn reads_no_topic(baseline: &Baseline, invariant: &Invariant) -> bool {
+    let mut logs = baseline.history.logs.iter().filter(|(_, log)| log.end > 0);
+    invariant.is_embedded
+        && invariant.condition != Condition::Sometimes
+        && invariant.mentions.tables.contains("records")
+        && !logs
+            .any(|(partition, _)| invariant.guards(&Destination::Topic(partition.topic.clone())))
 }
 
 pub fn json(results: &Results) -> Value {

@@ -20,6 +20,7 @@ use crate::report::{
 use crate::scope::Scope;
 use crate::trial::End;
 use crate::trial::Finished;
+use crate::verdict::unjudged_alternatives;
 
 /// What a baseline is derived from.
 #[derive(Clone, Deserialize, Serialize)]
@@ -155,6 +156,7 @@ impl Results {
         }
         let Some(baseline) = &self.baseline else { return };
         let mut doubts = blind_spots(baseline, &test.claims);
+        doubts.extend(unjudged_alternatives(&baseline.scope, &baseline.history));
         doubts.append(&mut self.doubts);
         if self.has_plan {
             doubts.extend(unsatisfied_invariants(baseline, &self.coverage));

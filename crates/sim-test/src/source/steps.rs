@@ -105,12 +105,18 @@ fn document_of(bytes: &[u8]) -> Value {
     serde_json::from_slice(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).trim().into())
 }
 
+/// Returns whether a number keeps its value, as an integer or with the 15 digits of a float.
+fn is_exact_in_json(number: &[u8]) -> bool {
+    !document_of(number).is_f64()
+        || number.iter().filter(|byte| byte.is_ascii_digit()).count() <= 15
+}
+
 fn first_row(result: &ResultSet) -> Value {
     let cells = result.columns.iter().zip(result.rows.first().into_iter().flatten());
     cells
         .filter_map(|(column, value)| {
             let value = value.as_ref()?;
-            let value = if column.kind == ValueKind::Number {
+            let value = if column.kind == ValueKind::Number && is_exact_in_json(value) {
                 document_of(value)
             } else {
                 String::from_utf8_lossy(value).into()

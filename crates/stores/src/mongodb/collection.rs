@@ -22,6 +22,8 @@ pub struct Collection {
     rows: BTreeMap<Value, Row>,
     /// The keys of the documents that differ from the initial ones.
     changed: BTreeSet<Value>,
+    /// Those of them that exist.
+    documents: BTreeMap<Value, Value>,
     table: Option<Arc<Table>>,
 }
 
@@ -34,6 +36,7 @@ impl Collection {
             columns: Vec::new(),
             rows: BTreeMap::new(),
             changed: BTreeSet::new(),
+            documents: BTreeMap::new(),
             table: None,
         }
     }
@@ -51,6 +54,7 @@ impl Collection {
         let indexes = self.definition.ttl_indexes();
         for key in keys.iter().filter(|key| !found.contains_key(key)).chain(found.keys()) {
             self.rows.remove(key);
+            self.documents.remove(key);
             let document = found.get(key);
             if document == self.initial.documents.get(key) {
                 self.changed.remove(key);
@@ -58,6 +62,7 @@ impl Collection {
             }
             self.changed.insert(key.clone());
             if let Some(document) = document {
+                self.documents.insert(key.clone(), document.clone());
                 self.add_row(key, document, &indexes, now);
             }
         }
@@ -97,13 +102,15 @@ impl Collection {
         self.table.clone()
     }
 
-    /// Returns a table with every document.
-    pub fn whole_table(&mut self, now: SystemTime) -> Arc<Table> {
-        let rows = self.rows.clone();
-        self.add_unchanged_rows(now);
-        let table = self.table_of_rows();
-        self.rows = rows;
-        table
+    /// Returns a table whose only column has the JSON of every document.
+    pub fn json_table(&self) -> Arc<Table> {
+        let unchanged =
+            self.initial.documents.iter().filter(|(key, _)| !self.changed.contains(key));
+        let rows = unchanged.chain(&self.documents).map(|(_, document)| {
+            Row::new(vec![Some(text::json_with_numbers(document).to_string().into())])
+        });
+        let column = Column { name: "value".into(), is_key: false, is_generated: false };
+        Arc::new(Table { name: self.name.clone(), columns: vec![column], rows: rows.collect() })
     }
 
     fn table_of_rows(&self) -> Arc<Table> {

@@ -106,10 +106,7 @@ impl OplogReader {
         if self.read()?.is_none() {
             return Ok(None);
         }
-        let now = self.clock.system_time();
-        Ok(Some(Snapshot::new(
-            self.collections.values_mut().map(|collection| collection.whole_table(now)).collect(),
-        )))
+        Ok(Some(Snapshot::new(self.collections.values().map(Collection::json_table).collect())))
     }
 
     fn read_changes(&mut self) -> Result<(), ClientError> {

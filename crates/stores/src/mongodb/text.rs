@@ -41,6 +41,25 @@ pub fn add_scalars(value: &Value, scalars: &mut Vec<Vec<u8>>) {
     }
 }
 
+/// Returns JSON in which a query can compare decimals with numbers.
+pub fn json_with_numbers(value: &Value) -> Json {
+    if let Value::Document(document) = value {
+        document
+            .fields
+            .iter()
+            .map(|field| (field.name.clone(), json_with_numbers(&field.value)))
+            .collect()
+    } else if let Value::Array(items) = value {
+        items.iter().map(json_with_numbers).collect()
+    } else if let Value::Decimal(bits) = value
+        && let Ok(number) = decimal(*bits).parse()
+    {
+        Json::Number(number)
+    } else {
+        json(value)
+    }
+}
+
 fn json(value: &Value) -> Json {
     match value {
         Value::Null => Json::Null,

@@ -249,7 +249,10 @@ mod tests {
         let mut skipping = Skipping::new();
         let mut step = |timer, wait| {
             skipping
-                .step(Duration::from_millis(timer), slack(Duration::from_secs(wait)))
+                .step(
+                    Duration::from_millis(timer),
+                    slack(Duration::from_secs(wait), Duration::ZERO),
+                )
                 .as_millis()
         };
         assert!((0..100).all(|_| step(5, 1) == 5));

@@ -27,6 +27,8 @@ use crate::trial::record::{End, Finished};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(150);
 const REPAIR_TIME: Duration = Duration::from_secs(1);
+/// The time in which the markers of a committed transaction reach its partitions.
+const MARKER_TIME: Duration = Duration::from_millis(200);
 const MAX_CHECK_INTERVAL: Duration = Duration::from_mins(2);
 /// Half of the shortest time after which an application counts as stalled.
 const MAX_SCAN_INTERVAL: Duration = Duration::from_secs(5);
@@ -218,7 +220,8 @@ impl<'a> App<'a> {
     /// Returns whether an invariant is violated, and the handler has had time for its next write.
     pub fn is_invariant_violated(&mut self) -> bool {
         let Some(rows) = &self.history.observed.evaluations.violation else { return false };
-        rows.repaired_at.is_some() || self.clock.has_reached(rows.at + REPAIR_TIME)
+        self.clock
+            .has_reached(rows.repaired_at.map_or(rows.at + REPAIR_TIME, |at| at + MARKER_TIME))
     }
 
     pub fn add_event(&mut self, instance: &Instance, kind: EventKind) {

@@ -16,7 +16,10 @@ pub fn recovery_time(
     ended: Instant,
 ) -> Option<Duration> {
     let handled = |input: usize| handled_at(baseline, history, input);
-    let inputs = first..history.inputs.len();
+    // A later step may wait for the test itself.
+    let inputs = (first..history.inputs.len()).filter(|input| {
+        history.entity_of(*input).start == *input || history.inputs[*input].written < ended
+    });
     let next = (inputs.clone())
         .find(|input| history.inputs[*input].written >= ended && handled(*input).is_some());
     let last_written = next.map_or(ended, |input| history.inputs[input].written);
