@@ -29,6 +29,12 @@ struct OrderKey<'a> {
     input_partition: &'a Partition,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Position {
+    offset: i64,
+    input: usize,
+}
+
 struct FirstOutput<'a> {
     input: usize,
     partition: &'a Partition,
@@ -91,14 +97,17 @@ pub fn reordered(baseline: &Baseline, history: &History, first: usize) -> Vec<Pr
             if trace.failure().is_some() {
                 continue;
             }
-            let lowest = lowest_later
-                .entry((&trace.partition, key, &record.partition))
-                .or_insert(record.offset);
-            if record.offset > *lowest {
+            let own = Position { offset: record.offset, input };
+            let lowest =
+                lowest_later.entry((&trace.partition, key, &record.partition)).or_insert(own);
+            // Requests that are sent at the same time have no order.
+            let is_concurrent =
+                trace.submission.is_some() && history.copies_of(input).contains(&lowest.input);
+            if record.offset > lowest.offset && !is_concurrent {
                 let destination = destination.clone();
                 found.push(Problem { kind: Kind::Reordered, input, destination, at: record.at });
             }
-            *lowest = record.offset.min(*lowest);
+            *lowest = own.min(*lowest);
         }
     }
     found.reverse();

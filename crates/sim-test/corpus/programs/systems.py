@@ -89,7 +89,8 @@ def keep_revision() -> None:
     """
     condition = "WHERE excluded.revision > pages.revision" if IS_FIXED else ""
     for edit in events("edits"):
-        database.execute(statement + condition, edit)
+        if not has("locked_pages", edit["page"]):
+            database.execute(statement + condition, edit)
 
 
 def match_deposit() -> None:

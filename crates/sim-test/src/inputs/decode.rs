@@ -152,3 +152,13 @@ fn with_decimals(value: Value) -> Value {
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_query_gets_decimals_as_numbers_and_ids_as_text() {
+        let decoded = serde_json::json!({ "id": "731900001", "lines": ["-1.50", "1.2.3"] });
+        let expected = serde_json::json!({ "id": "731900001", "lines": [-1.5, "1.2.3"] });
+        assert_eq!(super::with_decimals(decoded), expected);
+    }
+}

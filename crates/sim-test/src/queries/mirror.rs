@@ -254,3 +254,19 @@ impl<'a> Mirror<'a> {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_flag_of_a_document_becomes_a_number() {
+        let fields = fields_of(br#"{"flag":true,"text":"true"}"#);
+        let mut table = empty_table(["flag", "text"]);
+        table.rows.push(fields.into_iter().map(|(_, value)| value).collect());
+        let mut sqlite = Sqlite::new(Mentions::default()).unwrap();
+        sqlite.set_table("orders", table).unwrap();
+        let found = sqlite.query("select 1 from orders where flag and text = 'true'", 1).unwrap();
+        assert_eq!(found.rows.len(), 1);
+    }
+}

@@ -8,3 +8,4 @@ CREATE TABLE deposits (id text PRIMARY KEY);
 CREATE TABLE fees (booking text);
 CREATE TABLE pages (id text PRIMARY KEY, revision integer, edit text);
 CREATE TABLE outbox (id text PRIMARY KEY, number bigserial, is_sent boolean DEFAULT false);
+CREATE TABLE locked_pages (id text PRIMARY KEY);

@@ -56,6 +56,8 @@ use crate::history::History;
 use crate::source::Server;
 
 const BOOT_TIMEOUT: Duration = Duration::from_secs(30);
+/// A run without faults counts as a load after so many inputs.
+const MAX_LIGHT_INPUTS: usize = 500;
 
 #[derive(Clone)]
 pub enum Purpose<'a> {
@@ -138,7 +140,8 @@ impl<'a> Trial<'a> {
 
     /// Returns whether the current round has more traffic than a query after each commit allows.
     pub const fn is_loaded(&self) -> bool {
-        self.app.is_loaded()
+        let app = &self.app;
+        app.is_loaded() || (app.baseline.is_none() && app.history.inputs.len() > MAX_LIGHT_INPUTS)
     }
 
     /// Returns the `sometimes` invariants that the runs without faults have satisfied.
