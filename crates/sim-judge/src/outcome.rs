@@ -58,7 +58,7 @@ impl Outcome {
     }
 }
 
-/// Describes alternatives that different steps of one entity reach without faults. That is right for
+/// Describes alternatives that several steps of one entity reach without faults. That is right for
 /// two withdrawals and wrong for one order, so an invariant has to judge it.
 pub fn unjudged_alternatives(scope: &Scope, normal: &History) -> Option<String> {
     (0..normal.inputs.len()).find_map(|input| {

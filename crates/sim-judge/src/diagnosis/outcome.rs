@@ -81,7 +81,7 @@ impl<'a> Evidence<'a> {
         (one? != other?).then(|| Explanation::new(Cause::Reprocessing, &fetch.by))
     }
 
-    /// Returns whether a lost input has another output, which some also get at their first delivery.
+    /// Returns whether a lost input has another output, which some get at their first delivery.
     pub(super) fn may_be_other_outcome(&self, input: usize) -> bool {
         let has_other = |input| one_of_for(self.baseline, self.history, input).is_some();
         has_other(input)

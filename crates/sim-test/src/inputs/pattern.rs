@@ -148,7 +148,7 @@ impl Builder<'_> {
         Ok(patterns)
     }
 
-    /// Returns the record of a step. Its value needs no token, because `{entity}` can stand for one.
+    /// Returns the record of a step. Its value needs no token, because `{entity}` can replace it.
     pub fn of_step(&self, needs_value: bool) -> Result<Pattern, InputError> {
         if self.format.value.is_none() && needs_value {
             return Ok(self.build(None)?.remove(0));
