@@ -78,10 +78,11 @@ impl<'a> Entity<'a> {
         let mut facts = Vec::new();
         for event in history.steps.events.iter().filter(|event| self.inputs.contains(&event.entity))
         {
-            let lane = Destination::Topic(history.inputs[event.entity].partition.topic.clone());
+            let destination =
+                Destination::Topic(history.inputs[event.entity].partition.topic.clone());
             facts.push(Fact::about(
                 event.at,
-                &lane,
+                &destination,
                 event.text.clone(),
                 event.result != StepResult::Done,
             ));

@@ -163,7 +163,7 @@ impl<'a> Failure<'a> {
         let history = entity.history;
         let name = &invariant.name;
         let input = entity.inputs.first().copied();
-        let lane = match self.writes().last() {
+        let destination = match self.writes().last() {
             Some(write) => destination_of(write),
             None => Destination::Topic("invariants".into()),
         };
@@ -174,12 +174,12 @@ impl<'a> Failure<'a> {
         let row = rows.rows.first().map_or("", String::as_str);
         timeline.push(Fact::about(
             rows.at,
-            &lane,
+            &destination,
             format!("the query returned a row{when}: {row}"),
             true,
         ));
         timeline.extend(rows.repaired_at.map(|at| {
-            Fact::about(at, &lane, "the query no longer returned that row".into(), false)
+            Fact::about(at, &destination, "the query no longer returned that row".into(), false)
         }));
         timeline.sort_by_key(|fact| fact.at);
 
