@@ -10,7 +10,7 @@ use crate::claim::{Claim, Kind, highest_bound};
 use crate::fault_free::end_of_outputs;
 use crate::history::{Destination, DirectServer, StepResult};
 use crate::outcome::destinations_of;
-use crate::verdict::{is_unordered, writes_by_row};
+use crate::verdict::{is_unordered, ordered_tables};
 
 /// Returns why the claims cannot be judged in full for this application.
 pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<String> {
@@ -47,12 +47,7 @@ pub fn unjudged_order(baseline: &Baseline, claims: &[Claim]) -> Option<String> {
         }
     }
     let keys: BTreeSet<_> = baseline.history.inputs.iter().map(|trace| &trace.key).collect();
-    let mut rows = baseline
-        .tables_with_order()
-        .flat_map(|table| writes_by_row(baseline, &baseline.history, table, 0));
-    let reason = if topics.is_empty()
-        && rows.any(|writes| writes.iter().any(|write| write.rank != writes[0].rank))
-    {
+    let reason = if topics.is_empty() && ordered_tables(baseline).next().is_some() {
         return None;
     } else if topics.is_empty() {
         "no output topic has tokens, and no row is overwritten by later inputs".to_owned()

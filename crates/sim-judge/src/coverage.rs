@@ -268,8 +268,7 @@ pub fn round_of(trial: &Finished, judgment: &Judgment, violation: Violation) -> 
 
 /// Returns whether an input may still turn out to be lost, so that its round has not passed.
 fn is_undecided(delivery: &Delivery) -> bool {
-    let Delivery::NotJudged(reason) = *delivery else { return false };
-    reason.is_open() || reason == Reason::Buffered
+    delivery.is_open() || *delivery == Delivery::NotJudged(Reason::Buffered)
 }
 
 fn last_place(baseline: &Baseline, history: &History, input: usize) -> Option<Destination> {
@@ -534,7 +533,15 @@ impl Coverage {
     /// Returns the result of a round that violated no claim.
     fn status_of(&mut self, trial: &Finished, judgment: &Judgment, index: usize) -> Status {
         let round = &trial.rounds[index];
-        if !round.is_complete || judgment.results[round.inputs.clone()].iter().any(is_undecided) {
+        let end =
+            trial.rounds.get(index + 1).map_or(judgment.results.len(), |next| next.inputs.start);
+        let results = judgment.results[round.inputs.start..end].iter();
+        // The inputs after the recovery may stay in a buffer, but a settled trial has no open ones.
+        let has_open_input = trial.end == End::Settled && results.clone().any(Delivery::is_open);
+        if !round.is_complete
+            || has_open_input
+            || judgment.results[round.inputs.clone()].iter().any(is_undecided)
+        {
             return match &trial.end {
                 End::Aborted(_) => Status::Waiting,
                 End::Stalled(reason) => Status::Stalled(reason.clone()),
@@ -542,9 +549,6 @@ impl Coverage {
             };
         }
         let mut allowed = self.count_allowed_problems(trial, judgment, index);
-        let end =
-            trial.rounds.get(index + 1).map_or(judgment.results.len(), |next| next.inputs.start);
-        let results = judgment.results[round.inputs.start..end].iter();
         if results.clone().any(|delivery| *delivery == Delivery::NotJudged(Reason::Consumed)) {
             return Status::Missed(Miss::Unjudged);
         }

@@ -66,13 +66,15 @@ pub fn unjudged_alternatives(scope: &Scope, normal: &History) -> Option<String> 
         let step = |reached: &Alternative| {
             normal.copies_of(normal.entity_of(input).start + reached.position)
         };
-        outcome.0.iter().filter(|_| !scope.has_invariants()).find_map(|one| {
-            let other = outcome
-                .in_group(one.group)
-                .find(|other| other.destination != one.destination && step(other) != step(one))?;
+        outcome.0.iter().find_map(|one| {
+            let other = outcome.in_group(one.group).find(|other| {
+                other.destination != one.destination
+                    && step(other) != step(one)
+                    && !scope.guards_both(&one.destination, &other.destination)
+            })?;
             Some(format!(
                 "without faults, different steps of one entity reach both {} and {}; one-of \
-applies to each input, so add an invariant that says what is right",
+                 applies to each input, so add an invariant that reads both",
                 one.destination, other.destination
             ))
         })

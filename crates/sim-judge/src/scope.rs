@@ -66,6 +66,11 @@ impl Scope {
         self.invariants.iter().find(|invariant| invariant.guards(destination))
     }
 
+    /// Returns whether one invariant reads two destinations, so that it can compare them.
+    pub fn guards_both(&self, one: &Destination, other: &Destination) -> bool {
+        self.invariants.iter().any(|invariant| invariant.guards(one) && invariant.guards(other))
+    }
+
     /// Returns the index of the `one-of` group that names a destination.
     pub fn group_of(&self, destination: &Destination) -> Option<usize> {
         self.one_of.iter().position(|names| match destination {

@@ -24,7 +24,7 @@ pub use self::expectation::{Expectation, both_alternatives, one_of_for, proposed
 pub use self::incremental::IncrementalJudge;
 use self::incremental::Revision;
 pub use self::missing_output::is_dead_letter;
-pub use self::order::{SplitKey, is_unordered, stale_writes_to, writes_by_row};
+pub use self::order::{SplitKey, is_unordered, ordered_tables, stale_writes_to};
 pub use self::prefix::check_omits_last_tokens;
 pub use self::rejection::wrongly_rejected_by;
 pub use self::waits::Waits;
@@ -46,6 +46,13 @@ pub enum Delivery {
     /// An output is missing, and the input is in another topic, such as a dead-letter topic.
     Diverted,
     NotJudged(Reason),
+}
+
+impl Delivery {
+    /// Returns whether waiting longer could have decided the input.
+    pub const fn is_open(&self) -> bool {
+        matches!(self, Delivery::NotJudged(reason) if reason.is_open())
+    }
 }
 
 /// Why an input is not judged.
@@ -218,9 +225,7 @@ impl Judgment {
 
     /// Returns whether an input may still get its output.
     pub fn is_open(&self) -> bool {
-        self.results
-            .iter()
-            .any(|delivery| matches!(delivery, Delivery::NotJudged(reason) if reason.is_open()))
+        self.results.iter().any(Delivery::is_open)
     }
 }
 

@@ -125,7 +125,7 @@ pub fn is_unordered(baseline: &Baseline, topic: &str) -> bool {
 }
 
 /// Returns the writes to each row of a table that must be in the order of their inputs.
-pub fn writes_by_row<'a>(
+fn writes_by_row<'a>(
     baseline: &Baseline,
     history: &'a History,
     table: &'a Name,
@@ -163,6 +163,14 @@ pub fn writes_by_row<'a>(
         }
     }
     rows.into_values().collect()
+}
+
+/// Returns the tables in which the runs without faults show an order of the writes to a row.
+pub fn ordered_tables(baseline: &Baseline) -> impl Iterator<Item = &Name> {
+    baseline.tables_with_order().filter(|table| {
+        let rows = writes_by_row(baseline, &baseline.history, table, 0);
+        rows.iter().any(|writes| writes.iter().any(|write| write.rank != writes[0].rank))
+    })
 }
 
 pub fn stale_writes_to<'a>(

@@ -9,6 +9,7 @@ use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::inventory::{Inventory, Method, Status};
 use crate::search::Results;
+use crate::verdict::ordered_tables;
 
 /// Returns the writes of all trials.
 fn inventory(results: &Results) -> Inventory {
@@ -43,9 +44,9 @@ pub fn rows(results: &Results) -> Vec<Row> {
 
 /// Names the outputs that the claim `reordered` does not cover.
 fn unordered(baseline: &Baseline) -> Option<String> {
+    let ordered = Vec::from_iter(ordered_tables(baseline));
     let others = baseline.judged.difference(&baseline.scope.named);
-    let others = others
-        .filter(|other| baseline.tables_with_order().all(|table| other.table() != Some(table)));
+    let others = others.filter(|other| other.table().is_none_or(|table| !ordered.contains(&table)));
     let others: Vec<String> = others.map(ToString::to_string).collect();
     (baseline.scope.claims(Kind::Reordered) && !others.is_empty()).then(|| {
         format!(

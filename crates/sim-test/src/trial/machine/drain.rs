@@ -12,7 +12,7 @@ use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::history::{EventKind, History};
 use crate::instance::Instance;
-use crate::verdict::{Delivery, Judgment};
+use crate::verdict::Judgment;
 
 pub const JUDGE_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -107,9 +107,7 @@ fn is_incomplete(judgment: &Judgment) -> bool {
 
 fn needs_restart(history: &History, unfinished: &Unfinished) -> bool {
     (unfinished.first..).zip(&unfinished.judgment.results).any(|(input, delivery)| {
-        matches!(delivery, Delivery::NotJudged(reason) if reason.is_open())
-            && input >= history.restarted_after
-            && !history.has_reader(input)
+        delivery.is_open() && input >= history.restarted_after && !history.has_reader(input)
     })
 }
 
