@@ -10,7 +10,6 @@ use crate::claim::Kind;
 use crate::history::{BadRows, Destination, Field, History, Logged};
 use crate::invariant::{Condition, Invariant};
 use crate::scope::Scope;
-use crate::tokens::entity_number;
 use crate::verdict::Violation;
 
 /// If no token names the inputs of a row, the timeline has this many of its last writes.
@@ -186,8 +185,8 @@ impl<'a> Failure<'a> {
         let mut summary = format!("the invariant {name:?} does not hold{when}");
         if let Some(input) = input.filter(|_| history.steps.exist()) {
             summary += &format!(
-                " for entity {}, one of {} in its trial",
-                entity_number(input),
+                " for {}, one of {} in its trial",
+                history.steps.describe_entity(input),
                 history.entity_count()
             );
         }

@@ -483,8 +483,7 @@ impl<'a> Evidence<'a> {
             return Some(self.explain_stale_write(&stale));
         }
         if problem.kind == Kind::Lost
-            && let found @ Some(_) = ordering::late_commit(self.history, input)
-                .or_else(|| entity::Entity::new(self.history, [input], &[]).event_before_commit())
+            && let found @ Some(_) = ordering::commit_race(self.history, input)
         {
             return found;
         }

@@ -131,14 +131,19 @@ pub fn late_commit(history: &History, input: usize) -> Option<Explanation> {
     })
 }
 
+/// Explains a loss by a reader that came before a commit.
+pub fn commit_race(history: &History, input: usize) -> Option<Explanation> {
+    late_commit(history, input).or_else(|| Entity::new(history, [input], &[]).event_before_commit())
+}
+
 /// Explains a missing output in a run without faults, if a reader came before a commit.
 pub fn diagnose_commit_race(
     history: &History,
     input: usize,
     destination: &Destination,
 ) -> Option<Diagnosis> {
+    let explanation = commit_race(history, input)?;
     let entity = Entity::new(history, [input], &[]);
-    let explanation = late_commit(history, input).or_else(|| entity.event_before_commit())?;
     let loss = format!("input {} never reached {destination}", token(input));
     let summary = format!("without faults, {loss}");
     let mut timeline = entity.timeline(history.active);

@@ -16,6 +16,9 @@ pub struct Slot {
     /// The positions of all inputs of its entity, and of all copies of its step.
     pub entity: Range<usize>,
     pub copies: Range<usize>,
+    /// The name of its sequence.
+    #[serde(default)]
+    pub sequence: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -62,6 +65,15 @@ impl Steps {
 
     pub fn position(&self, input: usize) -> usize {
         input % self.slots.len().max(1)
+    }
+
+    /// Names the entity of an input, with its sequence.
+    pub fn describe_entity(&self, input: usize) -> String {
+        let slot = self.slots.get(self.position(input));
+        match slot.and_then(|slot| slot.sequence.as_ref()) {
+            Some(name) => format!("entity {} of the sequence {name}", entity_number(input)),
+            None => format!("entity {}", entity_number(input)),
+        }
     }
 
     pub fn first_event(&self, result: StepResult) -> Option<&StepEvent> {

@@ -78,6 +78,7 @@ pub struct EntityStep {
 /// The steps of one entity.
 #[derive(Clone, Debug)]
 pub struct Sequence {
+    name: Option<String>,
     pub steps: Vec<EntityStep>,
     pub slots: Range<usize>,
 }
@@ -325,7 +326,7 @@ impl Test {
             if end == start {
                 return Err(SpecError::from(StepError::OnlyWaits).at(&tables[0].place));
             }
-            self.sequences.push(Sequence { steps, slots: start..end });
+            self.sequences.push(Sequence { name: name.cloned(), steps, slots: start..end });
         }
         Ok(())
     }
@@ -345,12 +346,11 @@ impl Test {
         for sequence in &self.sequences {
             let mut wait = Duration::ZERO;
             for step in &sequence.steps {
-                layout.slots.extend(
-                    step.slots.clone().map(|_| Slot {
-                        entity: sequence.slots.clone(),
-                        copies: step.slots.clone(),
-                    }),
-                );
+                layout.slots.extend(step.slots.clone().map(|_| Slot {
+                    entity: sequence.slots.clone(),
+                    copies: step.slots.clone(),
+                    sequence: sequence.name.clone(),
+                }));
                 if let StepAction::Wait(time) = step.action {
                     wait += time;
                 } else if let StepAction::Sql { text, .. } = &step.action {

@@ -260,4 +260,12 @@ mod tests {
         assert_eq!([step(1, 1), step(5, 1), step(1, 1)], [10, 5, 1]);
         assert_eq!([step(5, 9), step(170, 9)], [100, 170]);
     }
+
+    #[test]
+    fn the_slack_grows_only_after_a_minute_at_rest() {
+        let wait = Duration::from_secs(10);
+        assert_eq!(slack(wait, RESTING_TIME - Duration::from_secs(1)), MAX_SLACK);
+        assert_eq!(slack(wait, RESTING_TIME), RESTING_SLACK);
+        assert_eq!(slack(LONG_WAIT, RESTING_TIME), Duration::ZERO);
+    }
 }
