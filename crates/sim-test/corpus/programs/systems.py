@@ -5,8 +5,11 @@ The tests are in systems/.
 
 import json
 import os
+import random
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import nullcontext
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
@@ -113,6 +116,16 @@ def announce() -> None:
             send("approved", booking)
 
 
+def announce_slowly() -> None:
+    """Some commits come long after their events, without any fault."""
+    for booking in events("bookings"):
+        with database.transaction():
+            add("bookings", booking["id"])
+            send("approved", booking)
+            if random.random() < 0.3:
+                time.sleep(0.5)
+
+
 def confirm() -> None:
     for booking in events("approved"):
         if has("bookings", booking["id"]):
@@ -178,6 +191,46 @@ def upgrade() -> None:
         with database.transaction():
             if add("bookings", booking["id"] + suffix):
                 add("fees", booking["id"])
+
+
+def serve(path: str, handle: Callable[[Order], object]) -> None:
+    class Handler(BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            if self.path != path:
+                self.send_error(404)
+                return
+            try:
+                body = json.dumps({"id": handle(request)}).encode()
+            except psycopg.Error:
+                os._exit(1)
+            self.send_response(200)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+    HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever(5)
+
+
+def open_cart() -> None:
+    """The buggy form stores the ID of a request in a later transaction than its cart."""
+
+    def handle(request: Order) -> object:
+        with database.transaction() if IS_FIXED else nullcontext():
+            known = database.execute("SELECT cart FROM requests WHERE id = %(id)s", request)
+            for [cart] in known:
+                return cart
+            insert = "INSERT INTO carts (owner) VALUES (%(id)s) RETURNING id"
+            [[cart]] = database.execute(insert, request)
+            add("requests", request["id"], cart)
+            return cart
+
+    serve("/carts", handle)
+
+
+def pay_cart() -> None:
+    update = "UPDATE carts SET payment = %(id)s WHERE id = %(cart)s"
+    serve("/payments", lambda request: database.execute(update, request).rowcount)
 
 
 globals()[CASE]()

@@ -9,3 +9,5 @@ CREATE TABLE fees (booking text);
 CREATE TABLE pages (id text PRIMARY KEY, revision integer, edit text);
 CREATE TABLE outbox (id text PRIMARY KEY, number bigserial, is_sent boolean DEFAULT false);
 CREATE TABLE locked_pages (id text PRIMARY KEY);
+CREATE TABLE carts (id bigserial PRIMARY KEY, owner text, payment text);
+CREATE TABLE requests (id text PRIMARY KEY, cart bigint);
