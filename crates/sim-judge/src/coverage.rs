@@ -340,6 +340,11 @@ impl Coverage {
             && !requests.any(|kind| matches!(kind.api, Api::OffsetCommit | Api::TxnOffsetCommit))
     }
 
+    /// Returns the topics that any trial has written or read.
+    pub fn requested_topics(&self) -> impl Iterator<Item = &str> {
+        self.requests.iter().filter_map(|kind| kind.topic.as_deref())
+    }
+
     pub fn has_passed(&self, faults: &[Fault]) -> bool {
         let mut entries = self.entries.iter().filter(|entry| entry.case.faults == faults);
         entries

@@ -22,6 +22,9 @@ pub struct Mentions {
     pub words: BTreeSet<String>,
     pub tables: BTreeSet<String>,
     pub literals: BTreeSet<String>,
+    /// The literals that it compares with a column `topic`.
+    #[serde(default)]
+    pub topics: BTreeSet<String>,
 }
 
 impl Mentions {

@@ -45,9 +45,21 @@ fn a_search_in_which_sometimes_returns_no_row_is_undecided() {
 #[test]
 fn a_bad_query_is_an_error_with_its_line() {
     let directory = project("bad-query");
-    for query in ["selec 1", "select nothing from records", "delete from records returning key"] {
+    for query in [
+        "selec 1",
+        "select nothing from records",
+        "delete from records returning key",
+        "select * from records where key = '{entity}'",
+    ] {
         expect(replay(&directory, &[ORDER, &invariant("never", query)]), 2, "test.toml:11");
     }
+}
+
+#[test]
+fn a_query_for_a_misspelled_topic_does_not_hold() {
+    let directory = project("misspelled-topic");
+    let query = "select * from records where topic in ('orders', 'invocies') and key = 'x'";
+    expect(replay(&directory, &[ORDER, &invariant("never", query)]), 3, "\"invocies\"");
 }
 
 #[test]

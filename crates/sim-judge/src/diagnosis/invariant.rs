@@ -17,6 +17,8 @@ const LAST_WRITES: usize = 2;
 
 const NO_FAULT: &str = "no fault is needed, so look for a missing condition; if the application \
     may pass through this state, use never-at-rest instead of never";
+const COUNT: &str = "a query with count() or sum() and without GROUP BY always returns a row; select \
+    the wrong rows themselves, or add HAVING";
 const FAILED_STEP: &str = "a step has failed, and was not repeated; if your clients repeat it, \
     set retry = true in that step";
 
@@ -198,7 +200,11 @@ impl<'a> Failure<'a> {
         );
         diagnosis.input = input;
         diagnosis.bad_rows = Some((*rows).clone());
-        if explanation.is_none()
+        let has_word = |word: &str| invariant.mentions.words.contains(word);
+        let is_total = (has_word("count") || has_word("sum")) && !has_word("having");
+        if explanation.is_none() && is_total && history.inputs.is_empty() {
+            diagnosis.fix = COUNT.into();
+        } else if explanation.is_none()
             && input.is_some_and(|input| history.steps.abandoned.contains(&input))
         {
             diagnosis.fix = FAILED_STEP.into();

@@ -81,16 +81,11 @@ impl<'a> Evidence<'a> {
         (one? != other?).then(|| Explanation::new(Cause::Reprocessing, &fetch.by))
     }
 
-    /// Returns whether a lost input has another output, which some get at their first delivery.
+    /// Returns whether a lost input has another output, and none of its writes has failed.
     pub(super) fn may_be_other_outcome(&self, input: usize) -> bool {
-        let has_other = |input| one_of_for(self.baseline, self.history, input).is_some();
-        has_other(input)
+        one_of_for(self.baseline, self.history, input).is_some()
             && self.history.calls_of(input).all(|call| call.failure.is_none())
             && self.history.batches_of(input).all(|batch| batch.acknowledged().is_some())
-            && self
-                .judgment
-                .of(Kind::Lost)
-                .any(|loss| self.repeated_fetch(loss.input).is_none() && has_other(loss.input))
     }
 
     /// Returns the write that has put an older value into the row of a problem.

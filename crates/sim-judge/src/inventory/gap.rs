@@ -28,6 +28,8 @@ pub enum Gap {
     Sampled,
     /// The number of competing copies that reach it varies.
     Copies,
+    /// The competing copies end with other statuses than in any order without faults.
+    Decisions,
     UnreadRetries,
     /// An input lacks an output, and has a record there that is no copy of it.
     OnlyMentioned,
@@ -63,6 +65,7 @@ impl Gap {
                 | Gap::Unrepeatable
                 | Gap::Sampled
                 | Gap::Copies
+                | Gap::Decisions
                 | Gap::OnlyAfterFault
                 | Gap::Late
         )
@@ -112,6 +115,10 @@ impl Gap {
                 .into(),
             Gap::Copies => "gets outputs for more of the competing copies at some times than at \
                             others; add an invariant that reads it, or name it in one-of"
+                .into(),
+            Gap::Decisions => "shows that competing copies have ended differently than without \
+                               faults, as when both succeed; add a never or never-at-rest \
+                               invariant that reads it, and says what is right"
                 .into(),
             Gap::Sampled => "gets only some inputs, and not the same ones in every trial".into(),
             Gap::UnreadRetries => "got inputs after a fault, and nothing read them; if the \

@@ -1,11 +1,48 @@
 //! Accounts for the writes that `one-of`, competing copies and invariants apply to.
 
+use std::collections::BTreeSet;
+
 use super::Survey;
-use crate::history::Destination;
+use crate::fields::is_status;
+use crate::history::{Destination, History};
 use crate::inventory::{Gap, Method, Status};
 use crate::outcome::copies_with;
 use crate::tokens::token;
 use crate::verdict::Expectation;
+
+/// The statuses and flags of each copy of a step in one destination, without an order of the copies.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Decisions<'a>(Vec<BTreeSet<(&'a str, &'a str)>>);
+
+impl<'a> Decisions<'a> {
+    /// Returns `None` unless the input is the first of several copies, which were all accepted.
+    fn of(
+        history: &'a History,
+        input: usize,
+        destination: &'a Destination,
+    ) -> Option<Decisions<'a>> {
+        let copies = history.copies_of(input);
+        if copies.start != input || copies.len() < 2 {
+            return None;
+        }
+        let mut all = Vec::new();
+        for trace in &history.inputs[copies] {
+            if trace.failure().is_some() {
+                return None;
+            }
+            let fields = trace.fields_in(destination).into_iter().flatten();
+            let decisions = fields.filter_map(|(path, field)| {
+                let text = field.text()?;
+                let is_flag = ["true", "false", "\"t\"", "\"f\""].contains(&text);
+                (is_flag || is_status(path, field)).then_some((path.as_str(), text))
+            });
+            all.push(decisions.collect());
+        }
+        all.retain(|decisions: &BTreeSet<_>| !decisions.is_empty());
+        all.sort();
+        Some(Decisions(all))
+    }
+}
 
 impl Survey<'_> {
     pub(super) fn has_other_outcome(&self, input: usize) -> bool {
@@ -48,6 +85,30 @@ impl Survey<'_> {
             })
     }
 
+    /// Returns whether the copies of a step have the usual statuses in other proportions, as when
+    /// both withdrawals are paid. No order of the copies explains that.
+    fn has_other_decisions(&self, destination: &Destination) -> bool {
+        let Survey { baseline, history, .. } = *self;
+        let normal = &baseline.history;
+        if !normal.steps.have_copies() {
+            return false;
+        }
+        let usual: BTreeSet<Decisions<'_>> = (0..normal.inputs.len())
+            .filter_map(|input| Decisions::of(normal, input, destination))
+            .collect();
+        let known: BTreeSet<_> = usual.iter().flat_map(|decisions| &decisions.0).collect();
+        let mut settled =
+            (0..self.settled).filter(|input| history.copies_of(*input).end <= self.settled);
+        settled.any(|input| {
+            Decisions::of(history, input, destination).is_some_and(|found| {
+                !usual.contains(&found)
+                    && usual.iter().any(|other| other.0.len() == found.0.len())
+                    && found.0.iter().all(|decision| known.contains(decision))
+                    && !self.has_other_outcome(input)
+            })
+        })
+    }
+
     /// Applies the rules of the test file to the status that the runs alone give a destination.
     pub(super) fn with_user_rules(&self, destination: &Destination, status: Status) -> Status {
         let guard = self.scope.guard_of(destination).map(|invariant| invariant.name.clone());
@@ -57,6 +118,9 @@ impl Survey<'_> {
             }
             (Status::Judged(_), None) if self.has_extra_copies(destination) => {
                 Status::Unknown(Gap::Copies)
+            }
+            (Status::Judged(_), None) if self.has_other_decisions(destination) => {
+                Status::Unknown(Gap::Decisions)
             }
             (Status::Judged(Method::Tokens), guard)
             | (Status::Unknown(Gap::Column { .. }), guard @ Some(_))

@@ -15,24 +15,46 @@ pub struct Expectation<'a> {
     pub outputs: Cow<'a, BTreeMap<Destination, Outputs>>,
     /// The input without faults whose content it must have. Another outcome has none.
     pub normal: Option<InputIn<'a>>,
+    /// The input without faults that has the same place in its pass.
+    same_place: usize,
 }
 
 impl<'a> Expectation<'a> {
     pub fn of(baseline: &'a Baseline, history: &History, input: usize) -> Expectation<'a> {
+        let same_place = input % baseline.count();
         let base = match matching_copy(baseline, history, input)
             .or_else(|| swapped_copy(baseline, history, input))
         {
             Some(copy) => copy,
             None if let Some(outputs) = other_outcome(baseline, history, input) => {
-                return Expectation { outputs: Cow::Owned(outputs), normal: None };
+                return Expectation { outputs: Cow::Owned(outputs), normal: None, same_place };
             }
-            None => input % baseline.count(),
+            None => same_place,
         };
-        Expectation {
-            outputs: Cow::Borrowed(baseline.expected(base)),
-            normal: Some(InputIn { history: &baseline.history, input: base }),
+        let normal = &baseline.history;
+        let mut outputs = Cow::Borrowed(baseline.expected(base));
+        if base != same_place {
+            let mut of_entity = baseline.expected(same_place).clone();
+            of_entity.retain(|destination, _| is_of_entity(normal, base, destination));
+            outputs.to_mut().retain(|destination, _| !is_of_entity(normal, base, destination));
+            outputs.to_mut().extend(of_entity);
         }
+        Expectation { outputs, normal: Some(InputIn { history: normal, input: base }), same_place }
     }
+
+    /// Returns the input without faults whose content it must have in one destination.
+    pub fn normal_in(&self, destination: &Destination) -> Option<InputIn<'a>> {
+        let normal = self.normal?;
+        let is_moved = normal.input != self.same_place
+            && is_of_entity(normal.history, normal.input, destination);
+        Some(if is_moved { InputIn { input: self.same_place, ..normal } } else { normal })
+    }
+}
+
+/// Returns whether the outputs in a destination name only their entity. They belong to its first
+/// input, whichever copy has caused them.
+fn is_of_entity(normal: &History, input: usize, destination: &Destination) -> bool {
+    normal.is_shared_by_steps(normal.entity_of(input).start, destination)
 }
 
 /// Returns the copy without faults whose place an input has taken.
@@ -189,10 +211,11 @@ pub fn one_of_for(baseline: &Baseline, history: &History, input: usize) -> Optio
     let mut missing = super::missing(baseline, history, input).into_iter();
     let lacking =
         missing.rfind(|destination| history.inputs[input].arrivals(destination).is_empty())?;
+    let normal = &baseline.history;
+    let entity = &normal.inputs[normal.entity_of(input % baseline.count())];
+    let usual = entity.iter().flat_map(destinations_of).collect();
     let mut others = Vec::new();
-    for input in history.entity_of(input) {
-        let trace = &history.inputs[input];
-        let usual = destinations_of(&baseline.history.inputs[input % baseline.count()]);
+    for trace in &history.inputs[history.entity_of(input)] {
         for destination in destinations_of(trace).difference(&usual) {
             let is_internal = destination
                 .table()
@@ -200,13 +223,13 @@ pub fn one_of_for(baseline: &Baseline, history: &History, input: usize) -> Optio
                 .is_some_and(|role| role != model::Role::Sink);
             let is_for_failures = model::diversion(&name(destination)?)
                 .is_some_and(|choice| choice.role != model::Diversion::Failures);
-            if !is_internal && !is_for_failures {
+            let is_declared = baseline.scope.group_of(destination).is_some();
+            if !is_internal && !is_for_failures && !is_declared {
                 others.push((trace.arrivals(destination), name(destination)?));
             }
         }
     }
-    let (_, last) = others.into_iter().max().filter(|_| {
-        baseline.scope.group_of(&lacking).is_none() && !baseline.model.competition.has(&lacking)
-    })?;
+    let (_, last) =
+        others.into_iter().max().filter(|_| !baseline.model.competition.has(&lacking))?;
     Some(format!("one-of = [[{:?}, {last:?}]]", name(&lacking)?))
 }

@@ -254,7 +254,9 @@ pub fn deviations(
     input: usize,
     table: &Destination,
 ) -> Vec<Deviation> {
-    let Some(normal) = Expectation::of(baseline, history, input).normal else { return Vec::new() };
+    let Some(normal) = Expectation::of(baseline, history, input).normal_in(table) else {
+        return Vec::new();
+    };
     // Any of the competing copies may have been the first.
     let rows = |copy: usize| baseline.expected(copy).get(table);
     let copies =
@@ -288,15 +290,15 @@ pub fn missing(baseline: &Baseline, history: &History, input: usize) -> Vec<Dest
         return Vec::new();
     }
     let found = outputs_of(&history.inputs[input]);
-    let Expectation { outputs, normal } = Expectation::of(baseline, history, input);
+    let expectation = Expectation::of(baseline, history, input);
     let actual = InputIn { history, input };
     let mut missing = Vec::new();
-    for (destination, expected) in outputs.iter() {
+    for (destination, expected) in expectation.outputs.iter() {
         let found = found.get(destination).copied().unwrap_or_default();
         // A duplicate of one output must not hide the loss of another.
         if found.count < expected.count
             || found.distinct < expected.distinct
-            || normal.is_some_and(|normal| {
+            || expectation.normal_in(destination).is_some_and(|normal| {
                 baseline.content.has_substitute(destination, normal, actual)
                     || baseline.content.compare_occurrences(destination, normal, actual).is_lt()
             })
@@ -305,7 +307,7 @@ pub fn missing(baseline: &Baseline, history: &History, input: usize) -> Vec<Dest
             missing.push(destination.clone());
         }
     }
-    for (name, rows) in baseline.model.latest.iter().filter(|_| normal.is_some()) {
+    for (name, rows) in baseline.model.latest.iter().filter(|_| expectation.normal.is_some()) {
         let table = Destination::Table(name.clone());
         if rows.is_missing(history, input, &table) {
             missing.push(table);
@@ -316,16 +318,16 @@ pub fn missing(baseline: &Baseline, history: &History, input: usize) -> Vec<Dest
 
 /// Returns the destinations in which an input has too many outputs.
 pub fn excess(baseline: &Baseline, history: &History, input: usize) -> Vec<Destination> {
-    let Expectation { outputs, normal } = Expectation::of(baseline, history, input);
+    let expectation = Expectation::of(baseline, history, input);
     let actual = InputIn { history, input };
     let mut excess = Vec::new();
     for (destination, found) in outputs_of(&history.inputs[input]) {
-        if let Some(expected) = outputs.get(&destination)
+        if let Some(expected) = expectation.outputs.get(&destination)
             && (found.count > expected.count
                 || history.is_aborted(input)
                 || (found.count - found.distinct > expected.count - expected.distinct
                     && found.distinct < expected.distinct)
-                || normal.is_some_and(|normal| {
+                || expectation.normal_in(&destination).is_some_and(|normal| {
                     baseline.content.has_substitute(&destination, normal, actual)
                         || baseline
                             .content

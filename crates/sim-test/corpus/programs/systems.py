@@ -68,6 +68,20 @@ def count_votes() -> None:
                 database.execute(update, [total + 1, vote["poll"]])
 
 
+def withdraw() -> None:
+    """Only the form `undecided` commits a debit later than its withdrawal."""
+    query = "SELECT balance FROM accounts WHERE id = %(account)s FOR UPDATE"
+    debit = "UPDATE accounts SET balance = balance - 60 WHERE id = %(account)s"
+    for request in events("withdrawals"):
+        with database.transaction() if IS_FIXED else nullcontext():
+            [[balance]] = database.execute(query, request)
+            if add("withdrawals", request["id"], "paid" if balance >= 60 else "declined"):
+                database.execute(debit + " AND balance >= 60", request)
+        [[status]] = database.execute("SELECT status FROM withdrawals WHERE id = %(id)s", request)
+        if IS_FIXED and status == "paid":
+            send("payouts", request)
+
+
 def approve() -> None:
     producer = Producer({**SERVERS, "transactional.id": "approve"})
     producer.init_transactions()

@@ -103,7 +103,7 @@ impl<'a> Mirror<'a> {
         let embedded = test.queries.iter().filter(|query| query.store.is_none());
         embedded.clone().next()?;
         let mut all = Mentions::default();
-        for Mentions { words, tables, literals } in
+        for Mentions { words, tables, literals, .. } in
             embedded.map(|query| query.invariant.mentions.clone())
         {
             all.words.extend(words);

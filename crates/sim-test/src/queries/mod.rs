@@ -154,7 +154,9 @@ impl<'a> Checker<'a> {
                 format!("; the tables are {}", names.join(", "))
             }
             (QueryError::Undefined(_), None) => {
-                "; to read records, calls or another store, set store = \"all\"".into()
+                "; check the spelling, or set store = \"all\" to read records, calls or another \
+                 store"
+                    .into()
             }
             (QueryError::Timeout, _) => "; add an index, or join with = on plain columns".into(),
             _ => String::new(),

@@ -1,5 +1,7 @@
 //! Says how far the invariants of a test file were checked.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use super::Row;
@@ -21,6 +23,25 @@ pub fn unsatisfied_invariants(baseline: &Baseline, coverage: &Coverage) -> Vec<S
             "the query of {name:?} returned no row in any trial; correct it, or add steps that \
              lead to that state"
         )
+    });
+    reasons.collect()
+}
+
+/// Returns a reason for each query that selects the records of a topic which no trial had.
+pub fn unknown_topics(baseline: &Baseline, coverage: &Coverage) -> Vec<String> {
+    let logs = baseline.history.logs.keys().map(|partition| &*partition.topic);
+    let known: BTreeSet<&str> = logs.chain(coverage.requested_topics()).collect();
+    let invariants =
+        baseline.scope.invariants.iter().filter(|invariant| {
+            invariant.is_embedded && invariant.mentions.tables.contains("records")
+        });
+    let reasons = invariants.filter_map(|Invariant { name, mentions, .. }| {
+        let topic = mentions.topics.iter().find(|topic| !known.contains(topic.as_str()))?;
+        Some(format!(
+            "the query of {name:?} reads the topic {topic:?}, which does not exist; use one of {}, \
+             or declare it in a [[topics]] table",
+            Vec::from_iter(known.iter().copied()).join(", ")
+        ))
     });
     reasons.collect()
 }
@@ -51,7 +72,7 @@ pub fn rows(results: &Results) -> Vec<Row> {
             Condition::Sometimes => "which has not returned a row".into(),
         };
         let note = if reads_no_topic(baseline, invariant) {
-            "; it names no topic that had records without faults, so check the spelling"
+            "; it reads no topic that had records without faults"
         } else {
             ""
         };

@@ -34,7 +34,7 @@ use crate::spec::Test;
 use crate::trial::{End, Finished, Note};
 use crate::verdict::{Violation, proposed_one_of};
 pub use classes::ClassTable;
-pub use invariants::unsatisfied_invariants;
+pub use invariants::{unknown_topics, unsatisfied_invariants};
 pub use rows::{
     describe_baseline, describe_requests, describe_rounds, main_fault, undecided_by_coverage,
     undecided_by_judgment,

@@ -15,7 +15,8 @@ use crate::diagnosis::Diagnosis;
 use crate::discovery::{TopicChoice, TopicsSeen};
 use crate::fault::Fault;
 use crate::report::{
-    ClassTable, Settings, undecided_by_coverage, undecided_by_judgment, unsatisfied_invariants,
+    ClassTable, Settings, undecided_by_coverage, undecided_by_judgment, unknown_topics,
+    unsatisfied_invariants,
 };
 use crate::scope::Scope;
 use crate::trial::End;
@@ -157,6 +158,7 @@ impl Results {
         let Some(baseline) = &self.baseline else { return };
         let mut doubts = blind_spots(baseline, &test.claims);
         doubts.extend(unjudged_alternatives(&baseline.scope, &baseline.history));
+        doubts.extend(unknown_topics(baseline, &self.coverage));
         doubts.append(&mut self.doubts);
         if self.has_plan {
             doubts.extend(unsatisfied_invariants(baseline, &self.coverage));

@@ -9,6 +9,7 @@ use super::{SpecError, Test};
 use crate::invariant::{Condition, Invariant, Mentions};
 
 const MAX_INVARIANTS: usize = 100;
+const PLACEHOLDERS: [&str; 4] = ["{entity}", "{entity:uuid}", "{token}", "{copy}"];
 const MAX_QUERY_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -42,6 +43,8 @@ pub enum InvariantError {
     Condition,
     #[error("expected one SELECT of at most 64 KiB, with matching quotes and parentheses")]
     NotAQuery,
+    #[error("a query has no placeholders, and reads the rows of all entities; remove {0}")]
+    Placeholder(&'static str),
     #[error("store: expected \"all\", or this test's \"postgres\" or \"mysql\"; found {0:?}")]
     Store(String),
     #[error("a test has at most {MAX_INVARIANTS} invariants; combine some with UNION")]
@@ -53,19 +56,38 @@ pub enum InvariantError {
     OneOf,
 }
 
+fn literal(token: &Token) -> Option<String> {
+    let Token::Operand(Operand::Literal(text)) = token else { return None };
+    Some(String::from_utf8_lossy(text).into())
+}
+
+/// Returns the names in `topic = 'a'` or `topic in ('a', 'b')` at the start of some tokens.
+fn compared_topics(tokens: &[Token]) -> Vec<String> {
+    match tokens {
+        [column, ..] if column.name() != Some("topic") => Vec::new(),
+        [_, Token::Symbol(b'='), name, rest @ ..] if rest.first() != Some(&Token::Symbol(b'?')) => {
+            Vec::from_iter(literal(name))
+        }
+        [_, keyword, Token::Group(names), ..] if keyword.is("in") => {
+            let is_list = !names.iter().any(|token| token.is("select"));
+            names.iter().filter(|_| is_list).filter_map(literal).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
 fn add_mentions(tokens: &[Token], mut is_in_from: bool, found: &mut Mentions) {
     let mut expects_table = is_in_from;
     for (index, token) in tokens.iter().enumerate() {
+        found.topics.extend(compared_topics(&tokens[index..]));
+        found.literals.extend(literal(token));
         match token {
             Token::Word(name) | Token::Quoted(name) => {
                 found.words.insert(name.to_lowercase());
                 found.tables.extend(expects_table.then(|| name.to_lowercase()));
             }
-            Token::Operand(Operand::Literal(text)) => {
-                _ = found.literals.insert(String::from_utf8_lossy(text).into())
-            }
             Token::Group(inner) => add_mentions(inner, expects_table, found),
-            Token::Operand(Operand::Parameter(_)) | Token::Symbol(_) => {}
+            Token::Operand(_) | Token::Symbol(_) => {}
         }
         is_in_from =
             token.is("from") || (is_in_from && !token.is("select where group order having"));
@@ -138,6 +160,9 @@ impl Test {
             }
         };
         let sql = single_query(sql)?;
+        if let Some(placeholder) = PLACEHOLDERS.into_iter().find(|name| sql.contains(name)) {
+            return Err(InvariantError::Placeholder(placeholder));
+        }
         let invariant = Invariant {
             name: name.clone(),
             condition,

@@ -11,3 +11,5 @@ CREATE TABLE outbox (id text PRIMARY KEY, number bigserial, is_sent boolean DEFA
 CREATE TABLE locked_pages (id text PRIMARY KEY);
 CREATE TABLE carts (id bigserial PRIMARY KEY, owner text, payment text);
 CREATE TABLE requests (id text PRIMARY KEY, cart bigint);
+CREATE TABLE accounts (id text PRIMARY KEY, balance integer);
+CREATE TABLE withdrawals (id text PRIMARY KEY, status text);

@@ -265,6 +265,11 @@ impl<'a> Faults<'a> {
         if !is_waiting {
             self.waiting_since = app.clock.start_wait();
         } else if is_awaited && app.clock.waited(self.waiting_since) >= self.request_timeout(app) {
+            let steps = &app.history.steps;
+            if !steps.wait.is_zero() && !steps.open.is_empty() {
+                // The request may belong to a step after a wait.
+                return Ok(false);
+            }
             debug!("the request of the fault did not come");
             if self.injections.iter().all(Injection::is_optional) && !self.has_committed(app) {
                 self.miss = Some(Miss::NoCommit);

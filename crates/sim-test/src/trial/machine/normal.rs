@@ -95,7 +95,7 @@ impl Normal {
                 if app.entities.are_waiting || !app.clock.has_reached(*next_check) {
                     return Ok(None);
                 }
-                *next_check = app.now() + JUDGE_INTERVAL;
+                *next_check = app.now() + JUDGE_INTERVAL.max(app.scan_interval() / 4);
                 if app.is_caught_up(false) {
                     app.read_sink();
                 }

@@ -27,7 +27,7 @@ pub fn recovery_time(
     // The fault that adds a partition lasts until the application has found it.
     let mut additions = history.added_partitions.values().copied();
     let since = additions.find(|at| *at >= history.round_start(ended)).unwrap_or(ended);
-    due.filter_map(handled).max().map(|at| at.since(since))
+    due.filter_map(handled).max().map(|at| at.since(since).saturating_sub(history.steps.wait))
 }
 
 /// Returns when an input had its first write. If that is not seen when it happens, or waits for
