@@ -17,8 +17,8 @@ const LAST_WRITES: usize = 2;
 
 const NO_FAULT: &str = "no fault is needed, so look for a missing condition; if the application \
     may pass through this state, use never-at-rest instead of never";
-const COUNT: &str = "a query with count() or sum() and without GROUP BY always returns a row; select \
-    the wrong rows themselves, or add HAVING";
+const COUNT: &str = "a query with count() or sum() and without GROUP BY always returns a row; \
+    select the wrong rows themselves, or add HAVING";
 const FAILED_STEP: &str = "a step has failed, and was not repeated; if your clients repeat it, \
     set retry = true in that step";
 

@@ -10,7 +10,7 @@ use crate::outcome::copies_with;
 use crate::tokens::token;
 use crate::verdict::Expectation;
 
-/// The statuses and flags of each copy of a step in one destination, without an order of the copies.
+/// The statuses and flags of the copies of a step in one destination, in any order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Decisions<'a>(Vec<BTreeSet<(&'a str, &'a str)>>);
 
