@@ -16,7 +16,7 @@ from rustdoc import Build
 ROOT = Path(__file__).resolve().parent.parent
 SNAPSHOT = ROOT / "api/snapshot"
 # The gate has already built this.
-TEST_BUILD = ["test", "--workspace", "--no-run"]
+TEST_BUILD = ["test", "--workspace", "--release", "--no-run"]
 
 
 def parse_arguments():

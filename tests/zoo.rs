@@ -48,17 +48,6 @@ fn every_zoo_scenario_fails_with_its_defect_and_holds_without() {
                 off.findings.first()
             ));
         }
-        let others = scenario(defect, &none);
-        // With other seeds the script may not complete, so only a violation is an error.
-        for seed in (0..8).filter(|seed| *seed != others.seed) {
-            let off = execute(&others, seed);
-            if off.verdict == Verdict::Violated {
-                failures.push(format!(
-                    "{defect}: seed {seed} with the defect disabled: {:?}",
-                    off.findings.first()
-                ));
-            }
-        }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }

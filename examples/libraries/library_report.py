@@ -1,6 +1,6 @@
 """Tests the programs in examples/libraries/, and writes reports/libraries.md.
 
-Uses the binary that SEEDLOG_SIM names, or else target/debug/sim. The logs of each run are in
+Uses the binary that SEEDLOG_SIM names, or else target/release/sim. The logs of each run are in
 target/library-report/. Findings do not change the exit code.
 """
 
@@ -70,7 +70,7 @@ def run_tests(arguments: argparse.Namespace, rows: list[Row]) -> bool:
     target = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
     sim = Path(os.environ.get("SEEDLOG_SIM") or target / "debug" / "sim").absolute()
     if not sim.is_file():
-        raise ReportError(f"{sim} is missing: run cargo build -p seedlog-sim, or set SEEDLOG_SIM")
+        raise ReportError(f"{sim} is missing: run cargo build --release, or set SEEDLOG_SIM")
     if arguments.stage is None:
         if not arguments.kafka:
             print("without --kafka, the findings will be unconfirmed", file=sys.stderr)

@@ -1,6 +1,6 @@
 """Tests the programs in examples/reported-bugs/, and writes reports/reported-bugs.md.
 
-Uses the binary that SEEDLOG_SIM names, or else target/debug/sim. The logs of each run are in
+Uses the binary that SEEDLOG_SIM names, or else target/release/sim. The logs of each run are in
 target/bug-report/. A missed bug does not change the exit code.
 """
 
@@ -86,7 +86,7 @@ def run_all(runs: list[Run], jobs: int) -> bool:
     target = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
     sim = Path(os.environ.get("SEEDLOG_SIM") or target / "debug" / "sim").absolute()
     if not sim.is_file():
-        raise ReportError(f"{sim} is missing: run cargo build -p seedlog-sim, or set SEEDLOG_SIM")
+        raise ReportError(f"{sim} is missing: run cargo build --release, or set SEEDLOG_SIM")
     if subprocess.call([DIRECTORY / "prepare"]):
         raise ReportError(f"{DIRECTORY}/prepare failed")
     commit = subprocess.check_output(["git", "rev-parse", "--short", "HEAD"], cwd=ROOT, text=True)

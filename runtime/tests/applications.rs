@@ -32,7 +32,7 @@ pub type Replace<'a> = &'a mut (dyn FnMut(usize) + Send);
 pub fn member(service: &str, bootstrap: &str, number: usize) -> Option<Command> {
     let program = Path::new(SEEDLOG).with_file_name(service);
     if !program.exists() {
-        skipped(&format!("the {service} service is missing; run cargo build --workspace"));
+        skipped(&format!("the {service} service is missing; run cargo build --release"));
         return None;
     }
     let mut member = Command::new(program);
