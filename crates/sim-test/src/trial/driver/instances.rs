@@ -25,6 +25,8 @@ use crate::trial::machine::{Event, Port, Probe};
 use crate::trial::record::{Note, Observations};
 
 pub const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
+/// It is real time, because a list of sockets takes longer than a skipped minute.
+const OBSERVATION_INTERVAL: Duration = Duration::from_millis(100);
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 /// What Spring for Apache Kafka prints by default.
 const SPRING_PATTERNS: [&str; 3] = ["o.s.k.", "org.springframework.kafka", "ntainer#"];
@@ -117,7 +119,7 @@ impl<'a> Instances<'a> {
             brokers: BTreeSet::new(),
             sampled: RealInstant::now(),
             probing: Throttle::new(parameters.clock.clone(), PROBE_INTERVAL),
-            observing: Throttle::new(parameters.clock.clone(), SAMPLE_INTERVAL),
+            observing: Throttle::new(Clock::real(), OBSERVATION_INTERVAL),
             listing: Throttle::new(parameters.clock.clone(), SAMPLE_INTERVAL),
             observations: Observations::default(),
             parameters,

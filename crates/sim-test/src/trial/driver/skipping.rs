@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant as RealInstant};
 
+use seedlog::message::Api;
 use seedlog::time::Instant;
 use seedlog_clock::Idle;
 
@@ -11,11 +12,10 @@ use crate::cluster::Firing;
 use crate::event::EventKind;
 use crate::history::History;
 use crate::trial::error::Stop;
+use crate::trial::machine::Wait;
 
-/// Most wake-ups of the application are shorter than this. Sleeping through them would double the
-/// time of a long wait, because waking an idle CPU is slow.
-const YIELD_TIME: Duration = Duration::from_micros(1_500);
-/// The longest real time between two looks at a busy application.
+/// The real time between two looks at a busy application. Most of its wake-ups take the shorter.
+const MIN_PAUSE: Duration = Duration::from_micros(150);
 const MAX_PAUSE: Duration = Duration::from_millis(2);
 /// An ordered schedule lets events overlap once the application has been busy for this long.
 const MAX_BUSY_TIME: Duration = Duration::from_millis(500);
@@ -27,9 +27,12 @@ const LONG_WAIT: Duration = Duration::from_secs(1);
 /// fraction of the time until the deadline, and by at most this much.
 const SLACK_DIVISOR: u32 = 20;
 const MAX_SLACK: Duration = Duration::from_millis(100);
-/// The most slack after a long time without a fault or any progress.
+/// The most slack while the application is at rest.
 const RESTING_SLACK: Duration = Duration::from_millis(500);
-const RESTING_TIME: Duration = Duration::from_mins(1);
+/// While the trial waits for a timeout, the slack grows with the time in which the application has
+/// only polled. Clients send a heartbeat every 3 s by default, and a session lasts at least 6 s.
+const TIMEOUT_SLACK: Duration = Duration::from_secs(1);
+const POLLING_DIVISOR: u32 = 4;
 /// An application polls if it sets this many short timers in a row without any progress, as
 /// KafkaJS always does. Those timers get some slack in any wait.
 const POLLING_TIMERS: u32 = 8;
@@ -42,9 +45,25 @@ const MAX_MEASURED_REAL_TIME: Duration = Duration::from_secs(30);
 /// An outside server holds the clock without any CPU time, so this part of the real time counts.
 const HELD_TIME_DIVISOR: u32 = 2;
 
-fn slack(wait: Duration, resting_time: Duration) -> Duration {
-    let most = if resting_time >= RESTING_TIME { RESTING_SLACK } else { MAX_SLACK };
-    if wait > LONG_WAIT { (wait / SLACK_DIVISOR).min(most) } else { Duration::ZERO }
+/// Returns how late timers may be until a deadline that is `length` away.
+fn slack(wait: Wait, length: Duration, polling_time: Duration) -> Duration {
+    let most = if wait == Wait::LateOutput { RESTING_SLACK } else { MAX_SLACK };
+    let usual = if length > LONG_WAIT { most.min(length / SLACK_DIVISOR) } else { Duration::ZERO };
+    if wait != Wait::Timeout || polling_time < LONG_WAIT {
+        return usual;
+    }
+    usual.max(TIMEOUT_SLACK.min(polling_time / POLLING_DIVISOR).min(length))
+}
+
+/// Returns for how long the application has done nothing but empty fetches and heartbeats.
+fn polling_time(history: &History, now: Instant) -> Duration {
+    let requests = history.requests.iter().filter(|(kind, _)| {
+        !matches!(kind.api, Api::Fetch | Api::Heartbeat | Api::ConsumerGroupHeartbeat)
+    });
+    let times = (requests.map(|(_, at)| *at))
+        .chain(history.calls.last().map(|call| call.at))
+        .chain(history.events.last().map(|event| event.at));
+    now.since(times.fold(history.active, Instant::max).min(now))
 }
 
 /// Returns whether an attempt to reach a dependency has just failed.
@@ -119,6 +138,7 @@ impl Driver<'_> {
         let started = self.cluster.now();
         let real_start = RealInstant::now();
         let before = self.progress();
+        let wait = self.trial.wait();
         let mut until = deadline.min(self.source.deadline().unwrap_or(deadline));
         if let Some(steps) = &self.steps {
             let soon = (!steps.finished.is_empty()).then_some(started + POLL_INTERVAL);
@@ -158,8 +178,9 @@ impl Driver<'_> {
                 return Ok(firings);
             } else {
                 let limit = if is_due { self.cluster.now() + POLL_INTERVAL } else { until };
+                let polling_time = polling_time(self.trial.history(), self.cluster.now());
                 firings =
-                    self.skip(idle, limit, slack(until.since(started), self.trial.resting_time()))?;
+                    self.skip(idle, limit, slack(wait, until.since(started), polling_time))?;
             }
             // An exchange of messages need never end.
             if is_due && (!is_ordered || real_start.elapsed() >= MAX_BUSY_TIME) {
@@ -170,17 +191,13 @@ impl Driver<'_> {
 
     /// Waits a moment for a busy application.
     fn serve_busy(&mut self, is_ordered: bool) -> Result<Vec<Firing>, Stop> {
-        let mut pause = (self.skipping.last_idle.elapsed() / 2).min(MAX_PAUSE);
+        let mut pause = (self.skipping.last_idle.elapsed() / 2).clamp(MIN_PAUSE, MAX_PAUSE);
         if self.skipping.last_look.elapsed() >= MAX_PAUSE {
             self.skipping.last_look = RealInstant::now();
             // Their results hold the clock.
             self.poll_source_and_tables()?;
         }
         pause = pause.min(self.poll_guard()?);
-        if self.skipping.last_idle.elapsed() < YIELD_TIME {
-            std::thread::yield_now();
-            pause = Duration::ZERO;
-        }
         if is_ordered {
             std::thread::sleep(pause);
             return Ok(Vec::new());
@@ -248,12 +265,8 @@ mod tests {
     fn timers_are_late_only_in_a_long_wait_or_while_the_application_polls() {
         let mut skipping = Skipping::new();
         let mut step = |timer, wait| {
-            skipping
-                .step(
-                    Duration::from_millis(timer),
-                    slack(Duration::from_secs(wait), Duration::ZERO),
-                )
-                .as_millis()
+            let slack = slack(Wait::Application, Duration::from_secs(wait), Duration::MAX);
+            skipping.step(Duration::from_millis(timer), slack).as_millis()
         };
         assert!((0..100).all(|_| step(5, 1) == 5));
         assert!((0..POLLING_TIMERS).all(|_| step(1, 1) == 1));
@@ -262,10 +275,12 @@ mod tests {
     }
 
     #[test]
-    fn the_slack_grows_only_after_a_minute_at_rest() {
-        let wait = Duration::from_secs(10);
-        assert_eq!(slack(wait, RESTING_TIME - Duration::from_secs(1)), MAX_SLACK);
-        assert_eq!(slack(wait, RESTING_TIME), RESTING_SLACK);
-        assert_eq!(slack(LONG_WAIT, RESTING_TIME), Duration::ZERO);
+    fn the_slack_grows_only_at_rest_or_while_a_polling_application_waits_for_a_timeout() {
+        let millis = |wait, length, polling_time| {
+            slack(wait, Duration::from_secs(length), Duration::from_secs(polling_time)).as_millis()
+        };
+        assert_eq!(millis(Wait::Application, 10, 600), 100);
+        assert_eq!([10, 1].map(|length| millis(Wait::LateOutput, length, 0)), [500, 0]);
+        assert_eq!([0, 2, 600].map(|time| millis(Wait::Timeout, 10, time)), [100, 500, 1_000]);
     }
 }

@@ -1,5 +1,6 @@
 //! Finds a commit that has passed an input of which any output is not written.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use seedlog::time::Instant;
@@ -25,11 +26,16 @@ pub struct EarlyCommits<'a> {
     pub process: &'a str,
     /// The fault that delays outputs now.
     pub delay: Option<&'a Injection>,
+    /// The inputs of the round before this one are known to have all their records.
+    pub first_incomplete: &'a Cell<usize>,
 }
 
 impl EarlyCommits<'_> {
     /// Returns a live instance of the process that has made such a commit.
     pub fn committer(&self) -> Option<Instance> {
+        let mut unchecked = self.first_incomplete.get()..self.app.history.inputs.len();
+        let end = unchecked.end;
+        self.first_incomplete.set(unchecked.find(|input| self.lacks_record(*input)).unwrap_or(end));
         self.offset_committer().or_else(|| self.confirmer())
     }
 
@@ -62,7 +68,13 @@ impl EarlyCommits<'_> {
 
     fn is_early(&self, commit: &Commit, delayed_since: Option<Instant>) -> bool {
         let inputs = &self.app.history.inputs;
-        (self.round.inputs.start..inputs.len()).rev().any(|input| {
+        let delays_calls = self.delay.is_some_and(|delay| delay.fault.trigger.call().is_some());
+        let first = if delays_calls || delayed_since.is_some() {
+            self.round.inputs.start
+        } else {
+            self.first_incomplete.get()
+        };
+        (first..inputs.len()).rev().any(|input| {
             let is_delayed = delayed_since.is_some_and(|since| inputs[input].written >= since);
             inputs[input].records.iter().any(|record| commit.passes(record))
                 && (is_delayed || self.lacks_call(input) || self.lacks_record(input))
@@ -94,12 +106,15 @@ impl EarlyCommits<'_> {
     }
 
     fn lacks_record(&self, input: usize) -> bool {
-        let history = &self.app.history;
-        self.baseline.history.batches_of(input % self.baseline.count()).any(|expected| {
-            let topic = &expected.to.topic;
-            expected.by.process() == self.process
-                && missing(self.baseline, history, input)
-                    .contains(&Destination::Topic(topic.clone()))
-        })
+        if input < self.first_incomplete.get() {
+            return false;
+        }
+        let expected = self.baseline.history.batches_of(input % self.baseline.count());
+        let mut own = expected.filter(|batch| batch.by.process() == self.process).peekable();
+        if own.peek().is_none() {
+            return false;
+        }
+        let missing = missing(self.baseline, &self.app.history, input);
+        own.any(|batch| missing.contains(&Destination::Topic(batch.to.topic.clone())))
     }
 }

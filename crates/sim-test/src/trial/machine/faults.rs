@@ -1,5 +1,6 @@
 //! Writes the inputs of a round, and arms and fires its faults among them.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use seedlog::message::Api;
@@ -46,6 +47,8 @@ pub struct Faults<'a> {
     pace: Pace,
     injections: Vec<Injection>,
     first_input: usize,
+    /// How far the search for an early commit has found all records.
+    first_incomplete: Cell<usize>,
     last_burst: Option<WaitStart>,
     /// The bursts since a fault last waited for inputs.
     bursts_after: usize,
@@ -70,6 +73,7 @@ impl<'a> Faults<'a> {
             pace: Pace::of(baseline),
             injections,
             first_input,
+            first_incomplete: first_input.into(),
             last_burst: None,
             bursts_after: 0,
             waiting_since: WaitStart::default(),
@@ -100,6 +104,12 @@ impl<'a> Faults<'a> {
 
     fn is_sleeping(&self) -> bool {
         self.injections.iter().any(Injection::is_sleeping)
+    }
+
+    /// Returns when the long fault began that is now in progress.
+    pub fn sleeping_since(&self) -> Option<Instant> {
+        let sleeping = self.injections.iter().find(|injection| injection.is_sleeping())?;
+        sleeping.victim.as_ref().map(|victim| victim.at)
     }
 
     fn is_joining(&self) -> bool {
@@ -171,6 +181,8 @@ impl<'a> Faults<'a> {
         if let Effect::Workload(workload) = injection.fault.effect {
             self.load = Some(Load::new(app, baseline, workload, &injection.rule));
         }
+        // The next fault may be at another process.
+        self.first_incomplete.set(self.first_input);
         has_fired
     }
 
@@ -194,9 +206,15 @@ impl<'a> Faults<'a> {
         match injection.fault.trigger {
             Trigger::Inputs => injection.victim_without_request(app),
             Trigger::EarlyCommit => {
-                let delay = self.injections.iter().find(|other| other.is_delaying_output());
-                let process = &injection.fault.process;
-                EarlyCommits { app, baseline: self.baseline, round, process, delay }.committer()
+                let commits = EarlyCommits {
+                    app,
+                    baseline: self.baseline,
+                    round,
+                    process: &injection.fault.process,
+                    delay: self.injections.iter().find(|other| other.is_delaying_output()),
+                    first_incomplete: &self.first_incomplete,
+                };
+                commits.committer()
             }
             Trigger::Registry { .. } => {
                 let has_failed = app.status.registry_failures > injection.registry_failures;

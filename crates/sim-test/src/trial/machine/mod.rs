@@ -58,6 +58,20 @@ use crate::source::Server;
 const BOOT_TIMEOUT: Duration = Duration::from_secs(30);
 /// A run without faults counts as a load after so many inputs.
 const MAX_LIGHT_INPUTS: usize = 500;
+/// The idle time after which an application that has committed everything is at rest.
+const RESTING_TIME: Duration = Duration::from_mins(1);
+/// The first part of a long fault, in which most loops of retries end.
+const EXACT_FAULT_TIME: Duration = Duration::from_mins(1);
+
+/// What a trial waits for. It decides how late the timers of the application may be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wait {
+    Application,
+    /// An output of an application at rest.
+    LateOutput,
+    /// The end of a session or of a long fault, which no timer of the application brings nearer.
+    Timeout,
+}
 
 #[derive(Clone)]
 pub enum Purpose<'a> {
@@ -154,12 +168,27 @@ impl<'a> Trial<'a> {
         !self.app.needs_real_time
     }
 
-    /// Returns for how long the application has been idle with all its inputs, and without a fault.
-    pub fn resting_time(&self) -> Duration {
+    pub fn wait(&self) -> Wait {
         let app = &self.app;
-        let is_resting =
-            !app.supervisor.is_fault_active && app.are_inputs_allowed && app.unread(true).is_none();
-        if is_resting { app.clock.idle() } else { Duration::ZERO }
+        let fault_since = match &self.script {
+            Script::Rounds(rounds) => rounds.faults.sleeping_since(),
+            Script::Discovery(_) | Script::Normal(_) => None,
+        };
+        if let Some(since) = fault_since {
+            let is_early = app.now() < since + EXACT_FAULT_TIME;
+            return if is_early { Wait::Application } else { Wait::Timeout };
+        }
+        let is_resting = !app.supervisor.is_fault_active
+            && app.are_inputs_allowed
+            && app.clock.idle() >= RESTING_TIME
+            && app.unread(true).is_none();
+        if app.awaits_session() {
+            Wait::Timeout
+        } else if is_resting {
+            Wait::LateOutput
+        } else {
+            Wait::Application
+        }
     }
 
     /// Returns whether the trial is in a bounded wait that decides whether it has failed.

@@ -120,7 +120,9 @@ impl<'a> Rounds<'a> {
         self.faults.arm(app, 0);
         // A fault can duplicate the inputs of the round before it.
         let first = self.finished.last().map_or(0, |round| round.inputs.start);
+        let judge = std::mem::take(&mut self.watchdog.unfinished.judge);
         self.watchdog = Watchdog::new(self.baseline, first);
+        self.watchdog.unfinished.judge = judge;
         app.clock.record_progress();
         app.work_time = None;
         app.records.begin_round();

@@ -48,7 +48,7 @@ pub struct Unfinished {
     /// Whether the application commits every input without faults.
     commits_all: bool,
     revision: Option<Revision>,
-    judge: IncrementalJudge,
+    pub judge: IncrementalJudge,
     pub judgment: Judgment,
     /// The unfinished inputs that the application can still finish.
     pub waiting: Vec<usize>,
