@@ -199,14 +199,31 @@ pub struct LongestRecovery {
     pub faults: Vec<Fault>,
 }
 
+/// The cases that a search hands out.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Extent {
+    Essential,
+    Plan,
+    /// Random pairs follow the plan.
+    #[default]
+    Unlimited,
+}
+
+/// How much of its plan a search has covered.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Share {
+    pub covered: usize,
+    pub planned: usize,
+    pub random_pairs: usize,
+}
+
 #[derive(Default)]
 pub struct Coverage {
     plan: Option<Plan>,
     pub entries: Vec<Entry>,
     /// What the search leaves out, and why.
     pub omitted: Vec<String>,
-    /// Whether only the essential cases are handed out.
-    pub essential_only: bool,
+    pub extent: Extent,
     pub trials: u64,
     pub stalled_trials: u64,
     pub stalled: Option<Example>,
@@ -333,6 +350,13 @@ impl Coverage {
         self.entries.iter().filter(|entry| !entry.is_random)
     }
 
+    pub fn share(&self) -> Share {
+        let covered = self.entries.iter().filter(|entry| entry.status.is_covered());
+        let random_pairs = covered.clone().filter(|entry| entry.is_random).count();
+        let covered = covered.count() - random_pairs;
+        Share { covered, planned: self.planned().count(), random_pairs }
+    }
+
     /// Returns whether the trials have shown that a process keeps its offsets outside Kafka.
     pub fn keeps_offsets_elsewhere(&self, process: &str) -> bool {
         let mut requests = self.requests.iter().filter(|kind| kind.process == process);
@@ -362,7 +386,7 @@ impl Coverage {
         let has_short =
             pending().any(|(_, entry)| entry.case.is_essential && !entry.case.is_long());
         let candidates = pending().filter(|(_, entry)| {
-            (entry.case.is_essential || !(has_essential || self.essential_only))
+            (entry.case.is_essential || !(has_essential || self.extent == Extent::Essential))
                 && !(has_short && entry.case.is_long())
                 && state.is_none_or(|state| entry.fits(state))
         });
@@ -373,7 +397,7 @@ impl Coverage {
         });
         let id = match best.map(|(id, _)| id) {
             Some(id) => id,
-            None if self.essential_only || pending().next().is_some() => return None,
+            None if self.extent != Extent::Unlimited || pending().next().is_some() => return None,
             None => {
                 let pair = self.plan.as_mut()?.pair()?;
                 self.entries.push(Entry::new(pair, true));

@@ -48,7 +48,7 @@ pub use obstacle::{Obstacle, ObstacleKind, Setting, Step, application_error};
 pub use plan::Shard;
 pub use process::catch_termination;
 pub use recording::{RecordingError, is_trial_recording, judge_recording};
-pub use report::Outcome;
+pub use report::{MergedShards, Outcome, ShardError, ShardResult, merge_shards};
 pub use search::{Console, FirstRunError, SkippableNames, first_run, search, skippable_names};
 pub use secrets::SecretDetector;
 pub use spec::{SearchOptions, Spec, StoreOption, Test};

@@ -105,11 +105,12 @@ pub enum Command {
     #[command(after_help = "Examples:\n  sim sweep consumer-crash slow-network --seeds 0..100\n  \
         sim sweep my-scenario.toml --seeds 0..10000 --shard 2/8 --json > shard-2.jsonl")]
     Sweep(SweepArgs),
-    /// Combine the results of a sweep that was split with `--shard`.
+    /// Combine the results of a sweep or a test that was split with `--shard`.
     ///
-    /// Reads the output of `sim sweep --json`. Exit codes are those of `sim sweep`. If any runs are
-    /// missing, the result is undecided, or violated if a run that is present was violated.
-    #[command(after_help = "Example:\n  sim merge shard-*.jsonl --junit results.xml")]
+    /// Reads the output of `sim sweep --json` or `sim test --json`, and has the exit codes of that
+    /// command. If any runs or shards are missing, the result is undecided, or violated if one that
+    /// is present was violated.
+    #[command(after_help = "Example:\n  sim merge shard-*.json --junit results.xml")]
     Merge(MergeArgs),
     /// List the built-in scenarios, or copy one to a file to edit.
     #[command(after_help = "Examples:\n  sim new\n  \
@@ -324,7 +325,7 @@ pub struct MergeArgs {
     /// The JSON output of each shard, in any order.
     #[arg(required = true)]
     pub files: Vec<PathBuf>,
-    /// Print one JSON object per run, as an unsharded sweep does.
+    /// Print one JSON object for a test, or one per run, as an unsharded sweep does.
     #[arg(long)]
     pub json: bool,
     /// Also print the coverage points and the checks by code.

@@ -25,7 +25,7 @@ Options:
   --postgres [FILE]  Give it a database; also --mysql, --mongodb and --redis
   --http NAME        Give it a stub of an API, at the URL {NAME}
   --claim CLAIMS     What must hold, as in lost=0,duplicated=0 [default: lost=0]
-  --budget TIME      How long to search [default: 2m, or up to 20m if needed]
+  --budget TIME      How long to search, or `full` for all faults [default: 2m]
   --replay FILE      Repeat a failure that an earlier test saved
   --help             Print all options
 

@@ -41,9 +41,23 @@ fn test_one_kill(directory: &Path, options: &[&str], mode: &[&str]) -> (Option<i
 fn a_search_finds_an_early_commit_and_its_replay_file_holds_after_the_fix() {
     let directory = project("violated");
     let result = test(&directory, &["--faults", "crashes", "--count", "20"], &["commits-early"]);
-    expect(result, 1, "sim test --replay billing-1.toml");
+    let output = expect(result, 1, "sim test --replay billing-1.toml");
+    assert_eq!(output.matches("reproduced: ").count(), 1, "{output}");
     expect(run(&directory, &["replay", "test.trials", "--json"]), 1, "commit-before-ack");
     expect(test(&directory, &["--replay", "billing-1.toml"], &[]), 0, "held");
+}
+
+#[test]
+fn the_shards_of_a_search_hold_only_together() {
+    let directory = project("shards");
+    let options = "--count 10 --faults crashes --budget essential --json --shard";
+    for (shard, file) in [("1/2", "1.json"), ("2/2", "2.json")] {
+        let args = Vec::from_iter(options.split(' ').chain([shard, "--", "sh", "billing"]));
+        let output = start(&directory, &args).wait_with_output().expect("sim exits");
+        fs::write(directory.join(file), output.stdout).expect("the file is writable");
+    }
+    expect(run(&directory, &["merge", "2.json", "1.json"]), 0, " planned faults, or ");
+    expect(run(&directory, &["merge", "1.json", "1.json"]), 3, "lack the result of shard 2/2");
 }
 
 #[test]

@@ -163,6 +163,15 @@ impl ClassTable {
         self.names(ClassResult::Held).join(", ")
     }
 
+    /// Returns the chosen classes in which no fault is covered.
+    pub fn uncovered(&self) -> Vec<&'static str> {
+        let mut names = self.names(ClassResult::NotTested);
+        if self.left_out().is_some() {
+            names.extend(self.names(ClassResult::NotPlanned));
+        }
+        names
+    }
+
     /// Returns a reason if a class has no covered fault. One to which no fault applies counts only
     /// if the user has named it, and not just all classes.
     pub fn untested(&self) -> Option<Undecided> {

@@ -11,20 +11,26 @@ use crate::history::{BadRows, Destination};
 use crate::invariant::{Condition, Invariant};
 use crate::search::Results;
 
-/// Returns a reason for each `sometimes` invariant that no trial has satisfied.
-pub fn unsatisfied_invariants(baseline: &Baseline, coverage: &Coverage) -> Vec<String> {
+/// Returns the names of the `sometimes` invariants that no trial has satisfied.
+pub fn unsatisfied_names(baseline: &Baseline, coverage: &Coverage) -> Vec<String> {
     let seen = &baseline.history.evaluations.seen | &coverage.evaluations.seen;
     let all = baseline.scope.invariants.iter().enumerate();
     let unsatisfied = all.filter(|(index, invariant)| {
         invariant.condition == Condition::Sometimes && !seen.contains(index)
     });
-    let reasons = unsatisfied.map(|(_, Invariant { name, .. })| {
-        format!(
-            "the query of {name:?} returned no row in any trial; correct it, or add steps that \
-             lead to that state"
-        )
-    });
-    reasons.collect()
+    unsatisfied.map(|(_, invariant)| invariant.name.clone()).collect()
+}
+
+pub fn describe_unsatisfied(name: &str) -> String {
+    format!(
+        "the query of {name:?} returned no row in any trial; correct it, or add steps that lead to \
+         that state"
+    )
+}
+
+/// Returns a reason for each `sometimes` invariant that no trial has satisfied.
+pub fn unsatisfied_invariants(baseline: &Baseline, coverage: &Coverage) -> Vec<String> {
+    unsatisfied_names(baseline, coverage).iter().map(|name| describe_unsatisfied(name)).collect()
 }
 
 /// Returns a reason for each query that selects the records of a topic which no trial had.

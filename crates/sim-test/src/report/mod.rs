@@ -8,6 +8,7 @@ mod network;
 mod page;
 mod rows;
 mod settings;
+mod shards;
 mod stores;
 #[cfg(test)]
 mod tests;
@@ -40,6 +41,7 @@ pub use rows::{
     undecided_by_judgment,
 };
 pub use settings::Settings;
+pub use shards::{MergedShards, ShardError, ShardResult, merge_shards};
 
 /// The number of log lines in the text of an undecided test.
 const LAST_LINES: usize = 10;
@@ -78,6 +80,7 @@ impl Totals {
             "clock": clock::json(test, results),
             "kafka": test.kafka,
             "classes": classes.json(),
+            "plan": shards::PlanResult::new(test, results, &classes),
         })));
         Totals { json, grid: page::grid(results), classes }
     }
@@ -235,31 +238,17 @@ impl Outcome {
     }
 
     fn held(test: &Settings, results: &Results, is_replay: bool) -> Outcome {
-        let Results { coverage, baseline, sample, .. } = results;
-        let mut claims: Vec<String> = test.claims.iter().map(ToString::to_string).collect();
-        if baseline.as_ref().is_some_and(|it| it.is_check_only()) {
-            // The other claims need tokens.
-            let judged = test
-                .claims
-                .iter()
-                .filter(|claim| matches!(claim.kind, Kind::Changed | Kind::Stuck));
-            claims = judged.map(ToString::to_string).collect();
-            claims.extend(test.has_check.then(|| "the check passes".into()));
-        }
-        let invariants = baseline.iter().flat_map(|baseline| &baseline.scope.invariants);
-        claims.extend(
-            invariants
-                .filter(|invariant| invariant.condition != Condition::Sometimes)
-                .map(|invariant| format!("{:?}", invariant.name)),
-        );
+        let Results { coverage, sample, .. } = results;
         let trials =
             counted(coverage.trials - coverage.stalled_trials.min(coverage.trials), "trial");
-        let mut summary = format!("{} in {trials}", claims.join(", "));
+        let mut summary = format!("{} in {trials}", judged_claims(test, results));
         if let Some(example) = sample.as_ref().filter(|_| is_replay) {
             return Outcome::plain(test, Verdict::Held, summary).with_round(test, example);
         }
-        let faults = coverage.entries.iter().filter(|it| it.status.is_covered()).count();
-        let _ = write!(summary, " with {}", counted(number(faults), "fault"));
+        let _ = write!(summary, " with {}", shards::describe_share(coverage.share()));
+        if test.shard.count > 1 {
+            let _ = write!(summary, " of shard {}/{}", test.shard.index + 1, test.shard.count);
+        }
         if test.names_classes {
             let _ = write!(summary, " ({})", ClassTable::new(test, results).held());
         }
@@ -521,6 +510,24 @@ impl Redact for Outcome {
         self.totals.json.values_mut().for_each(|value| value.hide(secrets));
         self.totals.grid.hide(secrets);
     }
+}
+
+/// Lists the claims and the invariants that a pass is about.
+fn judged_claims(test: &Settings, results: &Results) -> String {
+    let baseline = results.baseline.as_ref();
+    let is_check_only = baseline.is_some_and(|baseline| baseline.is_check_only());
+    // The other claims need tokens.
+    let judged = (test.claims.iter())
+        .filter(|claim| !is_check_only || matches!(claim.kind, Kind::Changed | Kind::Stuck));
+    let mut claims: Vec<String> = judged.map(ToString::to_string).collect();
+    claims.extend((is_check_only && test.has_check).then(|| "the check passes".into()));
+    let invariants = baseline.into_iter().flat_map(|baseline| &baseline.scope.invariants);
+    claims.extend(
+        invariants
+            .filter(|invariant| invariant.condition != Condition::Sometimes)
+            .map(|invariant| format!("{:?}", invariant.name)),
+    );
+    claims.join(", ")
 }
 
 fn rows_text(rows: &[Row]) -> String {

@@ -11,7 +11,7 @@ use super::{Row, Settings, number};
 use crate::baseline::Baseline;
 use crate::call::TableName;
 use crate::claim::Kind;
-use crate::coverage::{Coverage, DeadEnd, Entry, Example, Status, TrialDoubt, round_at};
+use crate::coverage::{Coverage, DeadEnd, Entry, Example, Share, Status, TrialDoubt, round_at};
 use crate::fault::{Class, Fault, Target, describe_all};
 use crate::history::{Destination, describe_duration};
 use crate::model::Role;
@@ -268,13 +268,10 @@ pub fn overview(test: &Settings, results: &Results) -> Vec<Row> {
         rows.push(("shared", text));
     }
     if !coverage.entries.is_empty() {
-        let covered = coverage.entries.iter().filter(|it| it.status.is_covered());
-        let pairs = covered.clone().filter(|it| it.is_random).count();
+        let Share { covered, planned, random_pairs } = coverage.share();
         let mut text = format!(
-            "{} of {} planned faults, and {}, in {}",
-            covered.count() - pairs,
-            coverage.planned().count(),
-            counted(number(pairs), "random pair"),
+            "{covered} of {planned} planned faults, and {}, in {}",
+            counted(number(random_pairs), "random pair"),
             counted(coverage.trials, "trial")
         );
         if test.shard.count > 1 {
@@ -315,12 +312,12 @@ pub fn caveats(coverage: &Coverage) -> Vec<Row> {
             Status::Skipped(_) => status.detail(),
             _ if *is_random || status.is_covered() => continue,
             Status::Stalled(_) => "the application stalled".into(),
-            Status::Waiting
-            | Status::Running
-            | Status::Passed
-            | Status::Allowed(_)
-            | Status::Violated
-            | Status::Missed(_) => status.detail(),
+            Status::Waiting | Status::Running => {
+                format!("{}; --budget full tests all", status.detail())
+            }
+            Status::Passed | Status::Allowed(_) | Status::Violated | Status::Missed(_) => {
+                status.detail()
+            }
         };
         *reasons.entry((status.key(), reason)).or_default() += 1;
     }

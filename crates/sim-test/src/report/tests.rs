@@ -111,7 +111,7 @@ fn a_slow_recovery_is_named_with_its_fault() {
 
 /// Runs the essential cases. The first has no effect for some attempts. Returns its attempts.
 fn run_essential(coverage: &mut Coverage, misses: u32) -> u32 {
-    coverage.essential_only = true;
+    coverage.extent = crate::coverage::Extent::Essential;
     let mut attempts = 0;
     while let Some(job) = coverage.take(None) {
         attempts += u32::from(job.id == 0);

@@ -36,6 +36,14 @@ fn essential(cases: &[Case]) -> impl Iterator<Item = &Case> {
     cases.iter().filter(|case| case.is_essential)
 }
 
+/// Estimates the real time of a case, without its starts. `speed` is that of the clock while the
+/// application waits.
+pub(super) fn real_time(baseline: &Baseline, case: &Case, speed: u32) -> Duration {
+    let speed = if case.is_long() { speed } else { speed.min(SHORT_FAULT_SPEED) };
+    let inputs = case.faults.iter().filter_map(|fault| fault.inputs).sum();
+    case.duration(baseline) / speed.max(1) + TIME_PER_INPUT * factor(inputs)
+}
+
 /// Removes the load from the essential faults, except for the first of each class. Their forms
 /// under load run if time is left. Returns how many there are.
 fn postpone_load(cases: &mut Vec<Case>, middle: usize) -> usize {
@@ -101,7 +109,7 @@ impl Search<'_> {
             Some("of --skip".into())
         } else if self.context.clock.is_simulated() {
             None
-        } else if self.defers_long_faults() && self.context.test.spec.budget.is_some() {
+        } else if self.defers_long_faults() && self.context.test.has_time_limit {
             Some("trials run one at a time with the real clock; remove --budget".into())
         } else if self.started + needed > self.deadline {
             Some(format!("the real clock needs --budget {}m", needed.as_secs() / 60 + 1))
@@ -110,8 +118,7 @@ impl Search<'_> {
         }
     }
 
-    /// Estimates the real time until the essential cases have ended. `speed` is that of the clock
-    /// while the application waits.
+    /// Estimates the real time until the essential cases have ended.
     fn estimate(&self, baseline: &Baseline, cases: &[Case], speed: u32) -> Duration {
         // Starts need the CPU, and real waits overlap.
         let faults = essential(cases).flat_map(|case| &case.faults);
@@ -122,9 +129,7 @@ impl Search<'_> {
         let mut longest = Duration::ZERO;
         let mut total = Duration::ZERO;
         for case in essential(cases) {
-            let speed = if case.is_long() { speed } else { speed.min(SHORT_FAULT_SPEED) };
-            let inputs = case.faults.iter().filter_map(|fault| fault.inputs).sum();
-            let time = case.duration(baseline) / speed + TIME_PER_INPUT * factor(inputs);
+            let time = real_time(baseline, case, speed);
             longest = longest.max(time);
             if is_simulated || !case.is_long() || self.defers_long_faults() {
                 total += time;
@@ -145,7 +150,7 @@ impl Search<'_> {
     pub(super) fn deadline_for(&self, plan: &Plan) -> Instant {
         let test = self.context.test;
         let has_load = essential(&plan.cases).any(|case| has_workload(&case.faults));
-        if test.spec.budget.is_some() && has_load {
+        if test.has_time_limit && has_load {
             return self.deadline + test.budget / 2;
         }
         self.deadline
@@ -174,31 +179,22 @@ impl Search<'_> {
             ));
         }
         if !plan.cases.is_empty() {
+            let needed = self.estimate(baseline, &plan.cases, speed);
+            let warning =
+                (test.has_time_limit && self.started + needed > self.deadline).then(|| {
+                    format!(
+                        "; they need about {} s in all, which is more than --budget",
+                        needed.as_secs()
+                    )
+                });
             (self.console.line)(&format!(
-                "planned: {}, of which {} are essential; {}",
+                "planned: {}, of which {} are essential{}",
                 counted(number(plan.cases.len()), "fault"),
                 essential(&plan.cases).count(),
-                self.describe_time(self.estimate(baseline, &plan.cases, speed))
+                warning.unwrap_or_default()
             ));
         }
         plan
-    }
-
-    fn describe_time(&self, needed: Duration) -> String {
-        let test = self.context.test;
-        // A plan with fewer classes may end early.
-        let bound = if test.names_classes() && needed < test.budget { "up to" } else { "about" };
-        match test.spec.budget {
-            Some(_) if self.started + needed > self.deadline => format!(
-                "they need about {} s in all, which is more than --budget",
-                needed.as_secs()
-            ),
-            Some(_) => format!("the test takes {bound} {} s", test.budget.as_secs()),
-            None => {
-                let time = needed.clamp(test.budget, self.deadline - self.started);
-                format!("the test takes {bound} {} minutes", (time.as_secs() + 30) / 60)
-            }
-        }
     }
 
     /// Keeps the deferred cases from being handed out, and returns their numbers.
@@ -216,7 +212,7 @@ impl Search<'_> {
     /// Lets a test hold without the long faults that did not fit the user's budget, or one job.
     /// A class that the user has named needs them.
     pub(super) fn omit_unfinished_long_faults(&self, coverage: &mut Coverage) {
-        let is_limited = self.context.test.spec.budget.is_some() || self.defers_long_faults();
+        let is_limited = self.context.test.has_time_limit || self.defers_long_faults();
         if !is_limited || self.has_time() || self.context.test.names_classes() {
             return;
         }

@@ -1,12 +1,12 @@
 //! Runs the planned cases and then random pairs, until one fails repeatedly or the time is up.
 
+use std::cell::Cell;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use seedlog_sim_run::delivery::counted;
-
 use super::confirm::{Doubtful, InputLimit, Suspect};
+use super::progress::Progress;
 use super::scheduler::{self, Work};
 use super::shrink::has_workload;
 use super::{Finding, Monitor, Results, Search, SearchError, Undecided, lock, measure};
@@ -14,7 +14,7 @@ use crate::baseline::Baseline;
 use crate::blind_spots::{blind_spots, unjudged_order};
 use crate::claim::Kind;
 use crate::clock;
-use crate::coverage::{Coverage, Status};
+use crate::coverage::{Coverage, Extent, Status};
 use crate::diagnosis::{Cause, Diagnosis};
 use crate::fault::{Action, Fault};
 use crate::plan::{Case, SLOW_START};
@@ -49,8 +49,7 @@ struct Exploration<'a> {
     soft_deadline: Instant,
     deadline: Instant,
     failure: Mutex<Option<Failure>>,
-    /// The number of rounds that have ended, for the progress display.
-    rounds: AtomicUsize,
+    progress: Mutex<Progress>,
     /// The number of trials that could have had either schedule.
     optional_trials: AtomicUsize,
 }
@@ -65,8 +64,11 @@ impl Exploration<'_> {
             return None;
         }
         let mut coverage = lock(&self.coverage);
-        coverage.essential_only = Instant::now() >= self.soft_deadline;
-        coverage.take(state)
+        let has_time = Instant::now() < self.soft_deadline;
+        coverage.extent = if has_time { self.context.test.extent } else { Extent::Essential };
+        let job = coverage.take(state)?;
+        lock(&self.progress).ended.remove(&job.id);
+        Some(job)
     }
 
     /// Returns whether a case takes minutes of real time.
@@ -89,10 +91,9 @@ impl Exploration<'_> {
 
     fn progress(&self) -> String {
         let coverage = lock(&self.coverage);
-        let started = coverage.planned().filter(|it| it.status != Status::Waiting).count();
-        let faults = counted(number(self.rounds.load(Ordering::Relaxed)), "fault");
-        let rest = if coverage.essential_only { "; finishing the essential ones" } else { "" };
-        format!("{faults}, {started} of {} planned{rest}", coverage.planned().count())
+        let Exploration { baseline, soft_deadline, deadline, .. } = *self;
+        let extent = self.context.test.extent;
+        lock(&self.progress).describe(baseline, &coverage, extent, soft_deadline, deadline)
     }
 }
 
@@ -101,10 +102,13 @@ struct Cases<'a> {
     exploration: &'a Exploration<'a>,
     schedule: clock::Schedule,
     has_one_round: bool,
+    /// The entry of the current round.
+    current: Cell<usize>,
 }
 
 impl Schedule for Cases<'_> {
     fn next(&self, state: State) -> Option<Job> {
+        lock(&self.exploration.progress).ended.insert(self.current.get());
         if self.has_one_round {
             return None;
         }
@@ -113,7 +117,7 @@ impl Schedule for Cases<'_> {
             lock(&self.exploration.coverage).entries[job.id].status = Status::Waiting;
             return None;
         }
-        self.exploration.rounds.fetch_add(1, Ordering::Relaxed);
+        self.current.set(job.id);
         Some(job)
     }
 
@@ -165,10 +169,14 @@ impl Work for Exploration<'_> {
 
     fn run(&self, job: Job) -> Result<Finished, SearchError> {
         let schedule = self.schedule_for(&job);
-        let cases = Cases { exploration: self, schedule, has_one_round: self.is_slow(&job.case) };
+        let cases = Cases {
+            exploration: self,
+            schedule,
+            has_one_round: self.is_slow(&job.case),
+            current: job.id.into(),
+        };
         let context = Context { schedule, ..*self.context };
         let trial = run_with_faults(&context, self.baseline, job, &cases)?;
-        self.rounds.fetch_add(1, Ordering::Relaxed);
         self.monitor.accept(trial)
     }
 
@@ -257,7 +265,7 @@ impl Search<'_> {
             soft_deadline: self.soft_deadline,
             deadline,
             failure: Mutex::new(None),
-            rounds: AtomicUsize::new(0),
+            progress: Mutex::new(Progress::new(speed.unwrap_or(1), self.jobs.min)),
             optional_trials: AtomicUsize::new(0),
         };
         // Records that are out of order without any fault need none to be shown.

@@ -16,6 +16,7 @@ mod kafka;
 mod measure;
 mod monitor;
 mod normal;
+mod progress;
 mod results;
 mod scheduler;
 mod scope;
@@ -31,6 +32,7 @@ use crate::baseline::Baseline;
 use crate::blind_spots::describe_container;
 use crate::clock::{ClockKind, Schedule};
 use crate::cluster::Kafka;
+use crate::coverage::Extent;
 use crate::dependency::{PreparedStore, check_services, postgres_server, prepare_stores};
 use crate::discovery::{Discovery, TopicChoice};
 use crate::fault::Fault;
@@ -53,6 +55,8 @@ pub use scope::{SkippableNames, Skipped, skippable_names};
 
 /// Without `--budget`, how long a test may take for its essential faults.
 const MAX_ESSENTIAL_TIME: Duration = Duration::from_secs(20 * 60);
+/// The same for `--budget full`. No plan takes this long.
+const MAX_PLAN_TIME: Duration = Duration::from_hours(365 * 24);
 
 /// The connection of a test to its user.
 pub struct Console<'a> {
@@ -413,9 +417,10 @@ fn run_phases(
     }
     // The budget in a replay file was chosen for a search, which may have had a faster clock.
     let is_slower = replayed.is_some() && !context.clock.is_simulated();
-    let limit = match test.spec.budget {
-        Some(_) if !is_slower => test.budget,
-        Some(_) | None => test.budget.max(MAX_ESSENTIAL_TIME),
+    let limit = if test.has_time_limit && !is_slower {
+        test.budget
+    } else {
+        test.budget.max(MAX_ESSENTIAL_TIME)
     };
     let runs_alone = test.is_shared() || kafka.is_some();
     let search = Search {
@@ -477,7 +482,13 @@ impl Search<'_> {
                     "without faults, some accepted inputs have their output only sometimes";
                 results.undecided.insert(0, Undecided::new(reason.into()));
             }
-            None => self.explore(baseline, results)?,
+            None if self.context.test.extent == Extent::Unlimited => {
+                self.explore(baseline, results)?
+            }
+            None => {
+                let deadline = Instant::now() + MAX_PLAN_TIME;
+                Search { soft_deadline: deadline, deadline, ..*self }.explore(baseline, results)?
+            }
         }
         if let Some(doubt) = lock(&self.monitor.doubt).take() {
             results.undecided.insert(0, doubt);

@@ -9,6 +9,8 @@ use crate::trial::Finished;
 
 /// The time between two starts of trials above the minimum.
 const PACE: Duration = Duration::from_millis(100);
+/// The time between two updates of the progress.
+const TICK: Duration = Duration::from_millis(250);
 const MAX_PER_CORE: usize = 8;
 const MAX_JOBS: usize = 32;
 
@@ -153,6 +155,7 @@ pub fn run<W: Work>(
     let mut running = Running::default();
     let mut result = Ok(());
     let mut sampled = Instant::now();
+    let mut ticked = Instant::now();
     let mut sample = cpu_times();
     std::thread::scope(|scope| {
         loop {
@@ -184,7 +187,7 @@ pub fn run<W: Work>(
             if running.total() == 0 {
                 break;
             }
-            if let Ok(ended) = finished.recv_timeout(PACE / 2) {
+            if let Ok(ended) = finished.recv_timeout(PACE) {
                 *running.count_mut(ended.is_background) -= 1;
                 match ended.result {
                     Ok(trial) => done(trial),
@@ -197,7 +200,10 @@ pub fn run<W: Work>(
                     }
                 }
             }
-            tick();
+            if ticked.elapsed() >= TICK {
+                ticked = Instant::now();
+                tick();
+            }
         }
     });
     result

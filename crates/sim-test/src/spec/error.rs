@@ -47,6 +47,8 @@ pub enum SpecError {
     PasswordFile(#[from] UnreadableFile),
     #[error("{key}: expected a duration of up to 7 days such as 30s, found {text:?}")]
     Duration { key: String, text: String },
+    #[error("budget: expected a duration such as 90s or 10m, or essential or full; found {0:?}")]
+    Budget(String),
     #[error("name the application after `--`, as in `-- python billing.py`")]
     NoCommand,
     #[error("give either a command or [[test.process]] tables, not both")]

@@ -1,5 +1,6 @@
 //! Combines the `options` with a scenario `file` into a validated test.
 
+mod budget;
 mod claims;
 mod classes;
 mod commands;
@@ -47,6 +48,7 @@ pub use self::options::{Process, SearchOptions, Spec};
 pub use self::steps::{EntityStep, Sequence, StepAction};
 pub use self::stores::{StoreChoice, StoreOption};
 use crate::claim::{Claim, Kind};
+use crate::coverage::Extent;
 use crate::fault::Class;
 use crate::history::Destination;
 use crate::plan::Shard;
@@ -144,9 +146,14 @@ pub struct Test {
     pub(crate) claims: Vec<Claim>,
     pub(crate) classes: Vec<Class>,
     pub budget: Duration,
+    pub(crate) extent: Extent,
+    /// Whether `--budget` is a time.
+    pub(crate) has_time_limit: bool,
     pub idle: Duration,
     /// Whether the trials repeat a loss that has already outlasted the long wait.
     pub(crate) repeats_loss: bool,
+    /// Whether a rerun with the same faults has lacked its outputs even after the long wait.
+    pub(crate) skips_long_wait: bool,
     /// Whether the cluster keeps acknowledged records when a broker crashes.
     pub is_replicated: bool,
 }
@@ -378,6 +385,7 @@ impl Test {
         add_defaults(&mut setup, is_replicated)?;
 
         let application_directory = if runs_here { ".".into() } else { directory.clone() };
+        let budget = budget::Budget::parse(spec.budget.as_ref())?;
         let mut test = Test {
             secrets: commands::find_secrets(
                 &spec,
@@ -398,11 +406,14 @@ impl Test {
             kafka: None,
             tls: seedlog_logins::Tls::default(),
             repeats_loss: false,
+            skips_long_wait: false,
             shard: Shard::new(0, 1),
             claims: claims::combine(&cluster.claims, claimed.changed.or(changed), &options.skip)?,
             classes: classes::parse(&options.faults)?,
             options,
-            budget: duration("budget", spec.budget.as_ref(), 120)?,
+            budget: budget.time,
+            extent: budget.extent,
+            has_time_limit: budget.is_time_given,
             idle: duration("idle", spec.idle.as_ref(), 4)?,
             spec,
             scenario,

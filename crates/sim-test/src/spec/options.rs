@@ -53,9 +53,9 @@ pub struct Spec {
     #[arg(long, value_name = "N")]
     pub instances: Option<u32>,
     /// How long to search, in real time. The essential faults (see below) may take half as long
-    /// again, and confirming a failure takes longer [default: 2m, and up to 20m for the essential
-    /// faults].
-    #[arg(long, value_name = "TIME")]
+    /// again, and confirming a failure takes longer. `essential` tests only those, and `full` the
+    /// whole plan, however long that takes [default: 2m, and up to 20m for the essential faults].
+    #[arg(long, value_name = "TIME|essential|full")]
     pub budget: Option<String>,
     /// The number of different inputs in each topic, or of entities in each sequence of steps. A
     /// trial repeats them with new tokens [default: 200, all lines of the file or command, or 24

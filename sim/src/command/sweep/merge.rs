@@ -1,19 +1,23 @@
-//! `sim merge`: combines the shards of a sweep. A missing shard must never count as a pass.
+//! `sim merge`: combines the shards of a sweep or a test. A missing shard is never a pass.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use seedlog_sim_test::{ShardError, merge_shards};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
 use super::outcome::{self, Outcome};
 use super::totals::Totals;
 use crate::command::cli::MergeArgs;
-use crate::command::output::{FileError, Output};
+use crate::command::output::{Case, CommandReport, FileError, Output, Suite};
 use crate::command::print;
 use crate::scenario::text::decoded;
 
 /// The runs by their index in the sweep, each with its JSON line if `--json` is set.
 type Runs = BTreeMap<u64, (Outcome, Option<String>)>;
 
-const HINT: &str = "pass the output of `sim sweep --json`";
+const HINT: &str = "pass the output of `sim sweep --json` or `sim test --json`";
 
 #[derive(Debug, thiserror::Error)]
 pub enum MergeError {
@@ -21,7 +25,7 @@ pub enum MergeError {
     NoRuns,
     #[error("{}: cannot be read: {source}; {HINT}", path.display())]
     Unreadable { path: PathBuf, source: std::io::Error },
-    #[error("{location}: is not a sweep result ({source}); {HINT}")]
+    #[error("{location}: is not a result ({source}); {HINT}")]
     NotAResult { location: String, source: serde_json::Error },
     #[error(
         "{location}: belongs to a different sweep; run all shards with the same scenarios, seeds \
@@ -33,6 +37,8 @@ pub enum MergeError {
          shards from the same commit"
     )]
     OtherResult { location: String, scenario: String, seed: u64 },
+    #[error("{location}: {source}")]
+    OtherTest { location: String, source: ShardError },
     #[error(transparent)]
     File(#[from] FileError),
 }
@@ -41,10 +47,20 @@ pub enum MergeError {
 pub fn command(args: &MergeArgs) -> Result<u8, MergeError> {
     let output = Output { json: args.json, junit: args.junit.as_deref(), html: None };
     output.check(&args.files)?;
+    let mut lines = Vec::new();
+    for file in &args.files {
+        lines.extend(json_lines(file)?);
+    }
+    let is_of_test = |line: &Line| {
+        line.text.parse::<Value>().is_ok_and(|result| result.get("trials_with").is_some())
+    };
+    if lines.iter().find(|line| line.text.ends_with('}')).is_some_and(is_of_test) {
+        return merge_test(&lines, &output);
+    }
     let mut runs = Runs::new();
     let mut totals = Totals::default();
-    for file in &args.files {
-        read(file, args.json, &mut runs, &mut totals)?;
+    for line in lines {
+        add_run(line, args.json, &mut runs, &mut totals)?;
     }
     let (mut outcomes, lines): (Vec<Outcome>, Vec<Option<String>>) = runs.into_values().unzip();
     let all = outcomes.first().ok_or(MergeError::NoRuns)?.sweep.runs;
@@ -67,39 +83,84 @@ pub fn command(args: &MergeArgs) -> Result<u8, MergeError> {
     Ok(exit_code?)
 }
 
-fn read(
-    file: &Path,
+/// A line that begins a JSON object.
+struct Line {
+    location: String,
+    text: String,
+}
+
+impl Line {
+    /// Returns `None` if the job was killed while it wrote the line. Its result is then missing.
+    fn parse<T: DeserializeOwned>(&self) -> Result<Option<T>, MergeError> {
+        match serde_json::from_str(&self.text) {
+            Ok(result) => Ok(Some(result)),
+            Err(error) if error.is_eof() => Ok(None),
+            Err(source) => Err(MergeError::NotAResult { location: self.location.clone(), source }),
+        }
+    }
+}
+
+fn json_lines(file: &Path) -> Result<Vec<Line>, MergeError> {
+    let unreadable = |source| MergeError::Unreadable { path: file.into(), source };
+    let bytes = std::fs::read(file).map_err(unreadable)?;
+    let text = decoded(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
+    let text = text.trim_start_matches('\u{feff}');
+    // A program such as jq may have spread one object over several lines.
+    let whole = text.parse::<Value>().ok().map(|object| object.to_string());
+    let numbered = whole.as_deref().unwrap_or(text).lines().zip(1_u64..);
+    // A scheduler's log also contains the job's other output, in any encoding.
+    let objects = numbered.filter(|(line, _)| line.starts_with('{'));
+    let lines = objects.map(|(line, number)| Line {
+        location: format!("{}:{number}", file.display()),
+        text: line.into(),
+    });
+    Ok(lines.collect())
+}
+
+fn merge_test(lines: &[Line], output: &Output<'_>) -> Result<u8, MergeError> {
+    let mut locations = Vec::new();
+    let mut results = Vec::new();
+    for line in lines {
+        if let Some(result) = line.parse()? {
+            locations.push(&line.location);
+            results.push(result);
+        }
+    }
+    let merged = merge_shards(&results).map_err(|source| MergeError::OtherTest {
+        location: locations[source.index()].clone(),
+        source,
+    })?;
+    let case = Case {
+        name: "all shards".into(),
+        verdict: merged.verdict,
+        message: merged.summary,
+        detail: merged.text.clone(),
+    };
+    Ok(output.write(CommandReport {
+        suites: vec![Suite { name: "sim test".into(), cases: vec![case] }],
+        ..CommandReport::new(merged.verdict, merged.text, merged.json)
+    })?)
+}
+
+fn add_run(
+    line: Line,
     keeps_lines: bool,
     runs: &mut Runs,
     totals: &mut Totals,
 ) -> Result<(), MergeError> {
-    let unreadable = |source| MergeError::Unreadable { path: file.into(), source };
-    let bytes = std::fs::read(file).map_err(unreadable)?;
-    let text = decoded(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
-    for (line, number) in text.trim_start_matches('\u{feff}').lines().zip(1_u64..) {
-        let location = format!("{}:{number}", file.display());
-        // A scheduler's log also contains the job's other output, in any encoding.
-        if !line.starts_with('{') {
-            continue;
-        }
-        let outcome: Outcome = match serde_json::from_str(line) {
-            Ok(outcome) => outcome,
-            // The job was killed while writing this line. The run counts as missing.
-            Err(error) if error.is_eof() => continue,
-            Err(source) => return Err(MergeError::NotAResult { location, source }),
-        };
-        if runs.values().next().is_some_and(|(first, _)| first.sweep.id != outcome.sweep.id) {
-            return Err(MergeError::OtherSweep { location });
-        }
-        // A retried job reports its runs twice.
-        if runs.get(&outcome.sweep.run).is_some_and(|(known, _)| *known != outcome) {
-            let Outcome { scenario, seed, .. } = outcome;
-            return Err(MergeError::OtherResult { location, scenario, seed });
-        }
-        if !runs.contains_key(&outcome.sweep.run) {
-            totals.add(serde_json::from_str(line).unwrap_or_default());
-        }
-        runs.insert(outcome.sweep.run, (outcome, keeps_lines.then(|| line.to_owned())));
+    let Some(outcome) = line.parse::<Outcome>()? else { return Ok(()) };
+    let Line { location, text } = line;
+    if runs.values().next().is_some_and(|(first, _)| first.sweep.id != outcome.sweep.id) {
+        return Err(MergeError::OtherSweep { location });
     }
+    // A retried job reports its runs twice.
+    if runs.get(&outcome.sweep.run).is_some_and(|(known, _)| *known != outcome) {
+        let Outcome { scenario, seed, .. } = outcome;
+        return Err(MergeError::OtherResult { location, scenario, seed });
+    }
+    if !runs.contains_key(&outcome.sweep.run) {
+        totals.add(serde_json::from_str(&text).unwrap_or_default());
+    }
+    runs.insert(outcome.sweep.run, (outcome, keeps_lines.then_some(text)));
     Ok(())
 }

@@ -3,6 +3,7 @@
 mod control;
 mod load;
 mod replay;
+mod reproductions;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Mutex;
@@ -12,6 +13,8 @@ use std::time::{Duration, Instant};
 use seedlog::message::Api;
 
 pub use self::control::{Doubtful, InputLimit};
+pub use self::reproductions::Reproductions;
+use self::reproductions::has_waited_long;
 use super::measure::{Measurement, measure};
 use super::scheduler::{self, Jobs, Repetition};
 use super::shrink::{has_workload, shortened};
@@ -35,6 +38,7 @@ const CONFIRMING: &str = "confirming the failure";
 const REDUCING: &str = "reducing the failure";
 
 /// A violation that has not been confirmed.
+#[derive(Clone)]
 pub struct Suspect {
     pub diagnosis: Diagnosis,
     pub example: Example,
@@ -130,6 +134,7 @@ impl trial::Schedule for Rerun<'_> {
 }
 
 /// The reruns of some faults.
+#[derive(Clone)]
 struct Attempt {
     faults: Vec<Fault>,
     reruns: Reruns,
@@ -265,6 +270,34 @@ impl Search<'_> {
         Attempt { faults: faults.to_vec(), reruns, failures }
     }
 
+    /// Runs all reruns of some faults. Once a rerun has shown that the missing outputs do not come
+    /// in the long wait, the others do without it.
+    fn rerun(
+        &self,
+        baseline: &Baseline,
+        faults: &[Fault],
+        suspect: &Suspect,
+        activity: &str,
+    ) -> Result<Attempt, SearchError> {
+        let violation = suspect.diagnosis.violation;
+        let reproductions = &self.monitor.reproductions;
+        let mut trials = Vec::new();
+        if has_waited_long(suspect) && !reproductions.have_waited_long(faults) {
+            trials = self.repeat(baseline, faults, 1, activity)?;
+            let first = self.evaluate(baseline, faults, &trials, violation);
+            if !first.failures.is_empty() {
+                self.note_attempt(suspect, &first);
+            }
+        }
+        let mut test = self.context.test.clone();
+        test.skips_long_wait = reproductions.have_waited_long(faults);
+        let search = Search { context: &Context { test: &test, ..*self.context }, ..*self };
+        trials.extend(search.repeat(baseline, faults, self.reruns() - trials.len(), activity)?);
+        let attempt = self.evaluate(baseline, faults, &trials, violation);
+        self.note_attempt(suspect, &attempt);
+        Ok(attempt)
+    }
+
     /// Reruns some faults with an ordered schedule. If they do not fail every time, the failure may
     /// need a race, so they are also rerun with overlapping events.
     fn attempt(
@@ -274,10 +307,7 @@ impl Search<'_> {
         suspect: &Suspect,
         activity: &str,
     ) -> Result<Attempt, SearchError> {
-        let rerun = |search: &Search<'_>| {
-            let trials = search.repeat(baseline, faults, self.reruns(), activity)?;
-            Ok(self.evaluate(baseline, faults, &trials, suspect.diagnosis.violation))
-        };
+        let rerun = |search: &Search<'_>| search.rerun(baseline, faults, suspect, activity);
         if !self.context.clock.is_simulated() {
             return rerun(self);
         }
@@ -303,7 +333,9 @@ impl Search<'_> {
         let trials = self.with_schedule(suspect.example.trial.history.schedule, |search| {
             search.repeat(baseline, faults, 1, activity)
         })?;
-        Ok(self.evaluate(baseline, faults, &trials, suspect.diagnosis.violation))
+        let attempt = self.evaluate(baseline, faults, &trials, suspect.diagnosis.violation);
+        self.note_attempt(suspect, &attempt);
+        Ok(attempt)
     }
 
     /// Returns the reruns of the first simpler faults that show the same violation.
@@ -364,6 +396,7 @@ impl Search<'_> {
         suspect: Suspect,
         has_passed: &dyn Fn(&[Fault]) -> bool,
     ) -> Result<Finding, SearchError> {
+        self.monitor.reproductions.clear();
         let Example { trial, round } = &suspect.example;
         let last = trial.rounds.len().saturating_sub(1);
         let mut candidates = vec![*round..=*round, round.saturating_sub(1)..=last, 0..=last];
@@ -392,6 +425,9 @@ impl Search<'_> {
         }
         let found_after = suspect.found_after;
         let waited = trial.idle;
+        if best.failures.is_empty() {
+            best = self.monitor.reproductions.first().unwrap_or(best);
+        }
         if best.failures.is_empty() {
             best.failures.push(suspect);
         }

@@ -1,0 +1,289 @@
+//! Says how much of its plan a search has covered, and joins the results of its shards.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::hash::BuildHasher as _;
+
+use rustc_hash::FxBuildHasher;
+use seedlog_sim_run::delivery::{counted, thousands};
+use seedlog_sim_run::run::Verdict;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::invariants::{describe_unsatisfied, unsatisfied_names};
+use super::{ClassTable, Settings, judged_claims, number};
+use crate::coverage::Share;
+use crate::search::Results;
+
+/// The most missing shards that a message lists.
+const MAX_LISTED: usize = 8;
+
+pub fn describe_share(Share { covered, planned, .. }: Share) -> String {
+    format!(
+        "{} of {}, or {}%",
+        thousands(number(covered)),
+        counted(number(planned), "planned fault"),
+        (covered.saturating_mul(100)).checked_div(planned).unwrap_or(0)
+    )
+}
+
+/// The key `plan` of the JSON.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct PlanResult {
+    planned: usize,
+    covered: usize,
+    /// It counts from 1.
+    shard: u64,
+    shards: u64,
+    /// It is the same in all shards of one test.
+    test: String,
+    claims: String,
+    skip: Vec<String>,
+    /// What another shard may make up for: the `sometimes` invariants without a row, and the
+    /// classes of `--faults` without a covered fault.
+    unsatisfied_invariants: BTreeSet<String>,
+    untested_classes: BTreeSet<String>,
+}
+
+impl PlanResult {
+    pub fn new(test: &Settings, results: &Results, classes: &ClassTable) -> PlanResult {
+        let Share { covered, planned, .. } = results.coverage.share();
+        let Settings { digest, claims, skip, stores, services, .. } = test;
+        let options = format!("{claims:?} {:?} {skip:?} {stores:?} {services:?}", test.classes);
+        let baseline = results.baseline.iter().filter(|_| results.has_plan);
+        let untested = classes.uncovered().into_iter().filter(|_| test.names_classes);
+        PlanResult {
+            planned,
+            covered,
+            shard: test.shard.index + 1,
+            shards: test.shard.count,
+            test: format!("{:016x}", FxBuildHasher.hash_one((digest, options))),
+            claims: judged_claims(test, results),
+            skip: skip.clone(),
+            unsatisfied_invariants: baseline
+                .flat_map(|baseline| unsatisfied_names(baseline, &results.coverage))
+                .collect(),
+            untested_classes: untested.map(Into::into).collect(),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum ShardVerdict {
+    Held,
+    Undecided,
+    Violated,
+}
+
+/// The part of the output of `sim test --json` that [`merge_shards`] reads.
+#[derive(Clone, Debug, Deserialize)]
+pub struct ShardResult {
+    verdict: ShardVerdict,
+    summary: String,
+    text: String,
+    cause: Option<String>,
+    trials: u64,
+    doubts: Vec<String>,
+    classes: Vec<Value>,
+    plan: PlanResult,
+}
+
+impl ShardResult {
+    /// Returns its verdict, without the doubts that another shard may remove.
+    fn own_verdict(&self) -> ShardVerdict {
+        let has_other_doubt = self.cause.is_some()
+            || self.doubts.is_empty()
+            || self.doubts.len() > self.plan.unsatisfied_invariants.len();
+        match self.verdict {
+            ShardVerdict::Undecided if !has_other_doubt => ShardVerdict::Held,
+            // A replay has no plan.
+            ShardVerdict::Held if self.classes.is_empty() => ShardVerdict::Undecided,
+            ShardVerdict::Held | ShardVerdict::Undecided | ShardVerdict::Violated => self.verdict,
+        }
+    }
+}
+
+/// A result is not a shard of the same test as the first.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "belongs to a different test; run all shards with the same commands, options and number of \
+     shards"
+)]
+pub struct ShardError {
+    index: usize,
+}
+
+impl ShardError {
+    /// Returns the position of that result.
+    #[must_use]
+    pub const fn index(&self) -> usize {
+        self.index
+    }
+}
+
+/// The result of a whole test.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct MergedShards {
+    pub verdict: Verdict,
+    pub summary: String,
+    pub text: String,
+    pub json: Value,
+}
+
+fn describe_missing(shards: &BTreeMap<u64, &ShardResult>, count: u64) -> Option<String> {
+    let missing = (1..=count).filter(|shard| !shards.contains_key(shard)).take(MAX_LISTED);
+    let names = Vec::from_iter(missing.map(|shard| format!("{shard}/{count}")));
+    (!names.is_empty())
+        .then(|| format!("these files lack the result of shard {}", names.join(", ")))
+}
+
+/// Returns what every shard has left to the others.
+fn common_doubt(shards: &BTreeMap<u64, &ShardResult>) -> Option<String> {
+    let in_all = |names: fn(&PlanResult) -> &BTreeSet<String>| {
+        let all = shards.values().map(|shard| names(&shard.plan).clone());
+        all.reduce(|common, names| &common & &names)?.pop_first()
+    };
+    let invariant = in_all(|plan| &plan.unsatisfied_invariants);
+    invariant.map(|name| describe_unsatisfied(&name)).or_else(|| {
+        let class = in_all(|plan| &plan.untested_classes)?;
+        Some(format!("no shard tested a fault of the class {class}; remove it from --faults"))
+    })
+}
+
+/// Joins the shards of a test. Of several results for one shard, the worst counts.
+///
+/// # Errors
+/// Fails if the results are from different tests.
+///
+/// # Panics
+/// Panics if there is no result.
+pub fn merge_shards(results: &[ShardResult]) -> Result<MergedShards, ShardError> {
+    let first = &results[0].plan;
+    let mut shards: BTreeMap<u64, &ShardResult> = BTreeMap::new();
+    for (index, result) in results.iter().enumerate() {
+        if result.plan.test != first.test || result.plan.shards != first.shards {
+            return Err(ShardError { index });
+        }
+        let known = shards.entry(result.plan.shard).or_insert(result);
+        if result.own_verdict() > known.own_verdict() {
+            *known = result;
+        }
+    }
+    let mut share = Share::default();
+    let mut trials: u64 = 0;
+    for ShardResult { plan, trials: own_trials, .. } in shards.values() {
+        share.covered = share.covered.saturating_add(plan.covered);
+        share.planned = share.planned.saturating_add(plan.planned);
+        trials = trials.saturating_add(*own_trials);
+    }
+    let worst = shards.values().rev().max_by_key(|shard| shard.own_verdict());
+    let failure = worst.filter(|shard| shard.own_verdict() != ShardVerdict::Held);
+    let doubt = describe_missing(&shards, first.shards).or_else(|| common_doubt(&shards));
+    let verdict = match failure {
+        Some(shard) if shard.verdict == ShardVerdict::Violated => Verdict::Violated,
+        None if doubt.is_none() => Verdict::Held,
+        Some(_) | None => Verdict::Undecided,
+    };
+    let summary = match failure {
+        Some(shard) if shard.verdict == ShardVerdict::Held => {
+            "a replay is no shard of a search".into()
+        }
+        Some(shard) => format!("in shard {}/{}, {}", shard.plan.shard, first.shards, shard.summary),
+        None => doubt.unwrap_or_else(|| describe_pass(first, trials, share)),
+    };
+    let mut text = format!("{}: {summary}\n", verdict.name());
+    for (number, shard) in &shards {
+        let lines = if shard.own_verdict() == ShardVerdict::Held { 1 } else { usize::MAX };
+        let report = Vec::from_iter(shard.text.lines().take(lines)).join("\n");
+        let _ = writeln!(text, "shard {number}/{}: {report}", first.shards);
+    }
+    let json = json!({
+        "verdict": verdict.name(), "summary": summary, "text": text, "trials": trials,
+        "cause": failure.and_then(|shard| shard.cause.as_ref()),
+        "planned": share.planned, "covered": share.covered, "shards": shards.len(),
+    });
+    Ok(MergedShards { verdict, summary, text, json })
+}
+
+fn describe_pass(plan: &PlanResult, trials: u64, share: Share) -> String {
+    let trials = counted(trials, "trial");
+    let mut summary = format!("{} in {trials} with {}", plan.claims, describe_share(share));
+    if !plan.skip.is_empty() {
+        let _ = write!(summary, ", except for {}", plan.skip.join(", "));
+    }
+    summary
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shard(number: u64, verdict: ShardVerdict) -> ShardResult {
+        let plan = PlanResult {
+            planned: 10,
+            covered: 9,
+            shard: number,
+            shards: 2,
+            test: "a".into(),
+            claims: "lost = 0".into(),
+            skip: Vec::new(),
+            unsatisfied_invariants: BTreeSet::new(),
+            untested_classes: BTreeSet::new(),
+        };
+        let doubts = Vec::from_iter((verdict == ShardVerdict::Undecided).then(|| "why".into()));
+        let summary = "why".into();
+        let classes = vec![Value::Null];
+        ShardResult {
+            verdict,
+            summary,
+            text: "".into(),
+            cause: None,
+            trials: 3,
+            doubts,
+            classes,
+            plan,
+        }
+    }
+
+    fn verdict(results: &[ShardResult]) -> Verdict {
+        merge_shards(results).unwrap().verdict
+    }
+
+    #[test]
+    fn a_test_holds_only_with_a_pass_of_every_shard() {
+        let [one, two] = [1, 2].map(|number| shard(number, ShardVerdict::Held));
+        let merged = merge_shards(&[two.clone(), one.clone()]).unwrap();
+        assert_eq!(merged.summary, "lost = 0 in 6 trials with 18 of 20 planned faults, or 90%");
+        assert_eq!(verdict(&[one.clone(), one.clone()]), Verdict::Undecided);
+        assert_eq!(verdict(&[one.clone(), shard(2, ShardVerdict::Undecided)]), Verdict::Undecided);
+        let mut other = two;
+        other.plan.test = "b".into();
+        assert!(merge_shards(&[one, other]).is_err());
+    }
+
+    #[test]
+    fn a_retry_does_not_remove_a_violation() {
+        let failed = shard(1, ShardVerdict::Violated);
+        assert_eq!(verdict(std::slice::from_ref(&failed)), Verdict::Violated);
+        let [one, two] = [1, 2].map(|number| shard(number, ShardVerdict::Held));
+        assert_eq!(verdict(&[failed, one, two]), Verdict::Violated);
+    }
+
+    #[test]
+    fn one_shard_is_enough_for_a_sometimes_invariant_and_for_a_class() {
+        let [one, two] = [1, 2].map(|number| {
+            let mut result = shard(number, ShardVerdict::Undecided);
+            result.plan.unsatisfied_invariants.insert("declined".into());
+            result
+        });
+        assert_eq!(verdict(&[one.clone(), shard(2, ShardVerdict::Held)]), Verdict::Held);
+        assert_eq!(verdict(&[one, two]), Verdict::Undecided);
+        let mut all = [1, 2].map(|number| shard(number, ShardVerdict::Held));
+        all[0].plan.untested_classes.insert("load".into());
+        assert_eq!(verdict(&all), Verdict::Held);
+        all[1].plan.untested_classes.insert("load".into());
+        assert_eq!(verdict(&all), Verdict::Undecided);
+    }
+}
