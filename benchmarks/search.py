@@ -112,7 +112,7 @@ def sample_stores(pid: int, seconds: dict[int, float]) -> None:
 
 def started_faults(progress: str, phase: str) -> int | None:
     """Returns the faults that a build without `--budget full` has begun, once a phase is over."""
-    essential = re.search(r"of which (\d+) are essential", progress)
+    essential = re.search(r"of which (\d+) \w+ essential", progress)
     counts = re.findall(r"(\d+) of (\d+) planned", progress)
     if not essential or not counts:
         return None

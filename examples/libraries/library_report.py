@@ -68,7 +68,7 @@ def run_stage(stage: Callable[[Row], None], rows: list[Row], jobs: int) -> bool:
 
 def run_tests(arguments: argparse.Namespace, rows: list[Row]) -> bool:
     target = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
-    sim = Path(os.environ.get("SEEDLOG_SIM") or target / "debug" / "sim").absolute()
+    sim = Path(os.environ.get("SEEDLOG_SIM") or target / "release" / "sim").absolute()
     if not sim.is_file():
         raise ReportError(f"{sim} is missing: run cargo build --release, or set SEEDLOG_SIM")
     if arguments.stage is None:

@@ -84,7 +84,7 @@ def execute(run: Run, sim: Path, commit: str) -> Outcome:
 def run_all(runs: list[Run], jobs: int) -> bool:
     """Returns whether every run has a verdict. An error in one does not stop the others."""
     target = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
-    sim = Path(os.environ.get("SEEDLOG_SIM") or target / "debug" / "sim").absolute()
+    sim = Path(os.environ.get("SEEDLOG_SIM") or target / "release" / "sim").absolute()
     if not sim.is_file():
         raise ReportError(f"{sim} is missing: run cargo build --release, or set SEEDLOG_SIM")
     if subprocess.call([DIRECTORY / "prepare"]):

@@ -57,6 +57,8 @@ fn the_shards_of_a_search_hold_only_together() {
         fs::write(directory.join(file), output.stdout).expect("the file is writable");
     }
     expect(run(&directory, &["merge", "2.json", "1.json"]), 0, " planned faults, or ");
+    fs::write(directory.join("cut.json"), "{\"verdict\":\"viol").expect("the file is writable");
+    expect(run(&directory, &["merge", "1.json", "2.json", "cut.json"]), 2, "cut.json:1");
     expect(run(&directory, &["merge", "1.json", "1.json"]), 3, "lack the result of shard 2/2");
 }
 

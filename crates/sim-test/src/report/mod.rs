@@ -247,7 +247,7 @@ impl Outcome {
         }
         let _ = write!(summary, " with {}", shards::describe_share(coverage.share()));
         if test.shard.count > 1 {
-            let _ = write!(summary, " of shard {}/{}", test.shard.index + 1, test.shard.count);
+            let _ = write!(summary, ", in shard {}/{}", test.shard.index + 1, test.shard.count);
         }
         if test.names_classes {
             let _ = write!(summary, " ({})", ClassTable::new(test, results).held());

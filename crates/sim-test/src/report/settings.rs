@@ -1,8 +1,5 @@
 //! The options on which a report depends. They have no command and no secret.
 
-use std::hash::BuildHasher as _;
-
-use rustc_hash::FxBuildHasher;
 use seedlog_catalog::stores::{StoreKind, store_named};
 use serde::{Deserialize, Serialize};
 
@@ -31,7 +28,7 @@ pub struct Settings {
     pub outside_servers: Vec<String>,
     pub kafka: Option<String>,
     pub rerun_options: String,
-    /// A hash of the commands and the queries, which all shards of a test have in common.
+    /// The same in all shards of a test.
     #[serde(default)]
     pub digest: u64,
     /// Only a test that has just run can write replay files.
@@ -41,7 +38,6 @@ pub struct Settings {
 
 impl Settings {
     pub fn of(test: &Test) -> Settings {
-        let queries = test.queries.iter().map(|query| query.sql.clone());
         Settings {
             name: test.name().into(),
             claims: test.claims.clone(),
@@ -59,7 +55,7 @@ impl Settings {
             outside_servers: test.outside_servers(),
             kafka: test.kafka.as_ref().map(|kafka| kafka.bootstrap.clone()),
             rerun_options: test.rerun_options(),
-            digest: FxBuildHasher.hash_one([test.commands(), queries.collect()]),
+            digest: test.digest(),
             test: Some(Box::new(test.clone())),
         }
     }

@@ -2,9 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::hash::BuildHasher as _;
 
-use rustc_hash::FxBuildHasher;
 use seedlog_sim_run::delivery::{counted, thousands};
 use seedlog_sim_run::run::Verdict;
 use serde::{Deserialize, Serialize};
@@ -39,6 +37,7 @@ pub struct PlanResult {
     test: String,
     claims: String,
     skip: Vec<String>,
+    named_classes: Option<String>,
     /// What another shard may make up for: the `sometimes` invariants without a row, and the
     /// classes of `--faults` without a covered fault.
     unsatisfied_invariants: BTreeSet<String>,
@@ -48,8 +47,6 @@ pub struct PlanResult {
 impl PlanResult {
     pub fn new(test: &Settings, results: &Results, classes: &ClassTable) -> PlanResult {
         let Share { covered, planned, .. } = results.coverage.share();
-        let Settings { digest, claims, skip, stores, services, .. } = test;
-        let options = format!("{claims:?} {:?} {skip:?} {stores:?} {services:?}", test.classes);
         let baseline = results.baseline.iter().filter(|_| results.has_plan);
         let untested = classes.uncovered().into_iter().filter(|_| test.names_classes);
         PlanResult {
@@ -57,9 +54,12 @@ impl PlanResult {
             covered,
             shard: test.shard.index + 1,
             shards: test.shard.count,
-            test: format!("{:016x}", FxBuildHasher.hash_one((digest, options))),
+            test: format!("{:016x}", test.digest),
             claims: judged_claims(test, results),
-            skip: skip.clone(),
+            skip: test.skip.clone(),
+            named_classes: test
+                .names_classes
+                .then(|| Vec::from_iter(test.classes.iter().map(|class| class.name())).join(", ")),
             unsatisfied_invariants: baseline
                 .flat_map(|baseline| unsatisfied_names(baseline, &results.coverage))
                 .collect(),
@@ -92,9 +92,11 @@ pub struct ShardResult {
 impl ShardResult {
     /// Returns its verdict, without the doubts that another shard may remove.
     fn own_verdict(&self) -> ShardVerdict {
+        let unsatisfied = self.plan.unsatisfied_invariants.iter();
+        let removable = Vec::from_iter(unsatisfied.map(|name| describe_unsatisfied(name)));
         let has_other_doubt = self.cause.is_some()
             || self.doubts.is_empty()
-            || self.doubts.len() > self.plan.unsatisfied_invariants.len();
+            || self.doubts.iter().any(|doubt| !removable.contains(doubt));
         match self.verdict {
             ShardVerdict::Undecided if !has_other_doubt => ShardVerdict::Held,
             // A replay has no plan.
@@ -107,8 +109,8 @@ impl ShardResult {
 /// A result is not a shard of the same test as the first.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "belongs to a different test; run all shards with the same commands, options and number of \
-     shards"
+    "belongs to a different test; run all shards with the same version, commands, options and \
+     number of shards"
 )]
 pub struct ShardError {
     index: usize,
@@ -163,7 +165,8 @@ pub fn merge_shards(results: &[ShardResult]) -> Result<MergedShards, ShardError>
     let first = &results[0].plan;
     let mut shards: BTreeMap<u64, &ShardResult> = BTreeMap::new();
     for (index, result) in results.iter().enumerate() {
-        if result.plan.test != first.test || result.plan.shards != first.shards {
+        let PlanResult { test, shard, shards: count, .. } = &result.plan;
+        if *test != first.test || *count != first.shards || !(1..=*count).contains(shard) {
             return Err(ShardError { index });
         }
         let known = shards.entry(result.plan.shard).or_insert(result);
@@ -210,6 +213,7 @@ pub fn merge_shards(results: &[ShardResult]) -> Result<MergedShards, ShardError>
 fn describe_pass(plan: &PlanResult, trials: u64, share: Share) -> String {
     let trials = counted(trials, "trial");
     let mut summary = format!("{} in {trials} with {}", plan.claims, describe_share(share));
+    summary.extend(plan.named_classes.as_ref().map(|classes| format!(" ({classes})")));
     if !plan.skip.is_empty() {
         let _ = write!(summary, ", except for {}", plan.skip.join(", "));
     }
@@ -229,6 +233,7 @@ mod tests {
             test: "a".into(),
             claims: "lost = 0".into(),
             skip: Vec::new(),
+            named_classes: None,
             unsatisfied_invariants: BTreeSet::new(),
             untested_classes: BTreeSet::new(),
         };
@@ -276,8 +281,12 @@ mod tests {
         let [one, two] = [1, 2].map(|number| {
             let mut result = shard(number, ShardVerdict::Undecided);
             result.plan.unsatisfied_invariants.insert("declined".into());
+            result.doubts = vec![describe_unsatisfied("declined")];
             result
         });
+        let doubts = vec!["the test was interrupted".into()];
+        let interrupted = ShardResult { doubts, ..one.clone() };
+        assert_eq!(verdict(&[interrupted, shard(2, ShardVerdict::Held)]), Verdict::Undecided);
         assert_eq!(verdict(&[one.clone(), shard(2, ShardVerdict::Held)]), Verdict::Held);
         assert_eq!(verdict(&[one, two]), Verdict::Undecided);
         let mut all = [1, 2].map(|number| shard(number, ShardVerdict::Held));

@@ -180,6 +180,7 @@ impl Search<'_> {
         }
         if !plan.cases.is_empty() {
             let needed = self.estimate(baseline, &plan.cases, speed);
+            let count = essential(&plan.cases).count();
             let warning =
                 (test.has_time_limit && self.started + needed > self.deadline).then(|| {
                     format!(
@@ -188,9 +189,9 @@ impl Search<'_> {
                     )
                 });
             (self.console.line)(&format!(
-                "planned: {}, of which {} are essential{}",
+                "planned: {}, of which {count} {} essential{}",
                 counted(number(plan.cases.len()), "fault"),
-                essential(&plan.cases).count(),
+                if count == 1 { "is" } else { "are" },
                 warning.unwrap_or_default()
             ));
         }

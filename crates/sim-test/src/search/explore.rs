@@ -45,6 +45,7 @@ struct Exploration<'a> {
     /// The cases that run when no other is left.
     deferred: Mutex<Vec<usize>>,
     cores: usize,
+    extent: Extent,
     /// When the time is up for the other cases, and for the essential ones.
     soft_deadline: Instant,
     deadline: Instant,
@@ -65,7 +66,7 @@ impl Exploration<'_> {
         }
         let mut coverage = lock(&self.coverage);
         let has_time = Instant::now() < self.soft_deadline;
-        coverage.extent = if has_time { self.context.test.extent } else { Extent::Essential };
+        coverage.extent = if has_time { self.extent } else { Extent::Essential };
         let job = coverage.take(state)?;
         lock(&self.progress).ended.remove(&job.id);
         Some(job)
@@ -91,8 +92,7 @@ impl Exploration<'_> {
 
     fn progress(&self) -> String {
         let coverage = lock(&self.coverage);
-        let Exploration { baseline, soft_deadline, deadline, .. } = *self;
-        let extent = self.context.test.extent;
+        let Exploration { baseline, extent, soft_deadline, deadline, .. } = *self;
         lock(&self.progress).describe(baseline, &coverage, extent, soft_deadline, deadline)
     }
 }
@@ -254,6 +254,12 @@ impl Search<'_> {
         }
         let plan = self.plan(baseline, speed.unwrap_or(1));
         let deadline = self.deadline_for(&plan);
+        // A small shard may have no essential case, and cannot hold without any case.
+        let is_all_optional = plan.cases.iter().all(|case| !case.is_essential);
+        let extent = match test.extent {
+            Extent::Essential if is_all_optional => Extent::Plan,
+            Extent::Essential | Extent::Plan | Extent::Unlimited => test.extent,
+        };
         let mut coverage = Coverage::new(plan);
         let exploration = Exploration {
             context: self.context,
@@ -262,6 +268,7 @@ impl Search<'_> {
             deferred: Mutex::new(self.defer(&mut coverage)),
             coverage: Mutex::new(coverage),
             cores: self.jobs.min,
+            extent,
             soft_deadline: self.soft_deadline,
             deadline,
             failure: Mutex::new(None),

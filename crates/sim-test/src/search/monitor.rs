@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::confirm::Reproductions;
+use super::confirm::FirstReproduction;
 use super::error::SearchError;
 use super::fallback::check_trial;
 use super::{Finding, Undecided};
@@ -67,7 +67,7 @@ impl Times {
 
 #[derive(Default)]
 pub struct Monitor {
-    pub reproductions: Reproductions,
+    pub first_reproduction: FirstReproduction,
     pub times: Mutex<Times>,
     pub topics: Mutex<TopicsSeen>,
     /// Every run without faults with the current form of the inputs, also the repeated ones.

@@ -152,10 +152,19 @@ pub struct Test {
     pub idle: Duration,
     /// Whether the trials repeat a loss that has already outlasted the long wait.
     pub(crate) repeats_loss: bool,
-    /// Whether a rerun with the same faults has lacked its outputs even after the long wait.
-    pub(crate) skips_long_wait: bool,
     /// Whether the cluster keeps acknowledged records when a broker crashes.
     pub is_replicated: bool,
+}
+
+impl Test {
+    /// Returns a hash of everything that decides the plan and the verdict.
+    pub(crate) fn digest(&self) -> u64 {
+        let spec =
+            Spec { budget: None, jobs: None, port: None, directory: None, ..self.spec.clone() };
+        let options = SearchOptions { keep_going: false, reruns: None, ..self.options.clone() };
+        let all = serde_json::json!([env!("CARGO_PKG_VERSION"), self.scenario, spec, options]);
+        std::hash::BuildHasher::hash_one(&rustc_hash::FxBuildHasher, self.redact(&all.to_string()))
+    }
 }
 
 /// Leaves out the options, which may have secrets.
@@ -406,7 +415,6 @@ impl Test {
             kafka: None,
             tls: seedlog_logins::Tls::default(),
             repeats_loss: false,
-            skips_long_wait: false,
             shard: Shard::new(0, 1),
             claims: claims::combine(&cluster.claims, claimed.changed.or(changed), &options.skip)?,
             classes: classes::parse(&options.faults)?,

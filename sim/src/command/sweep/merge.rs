@@ -12,6 +12,7 @@ use super::totals::Totals;
 use crate::command::cli::MergeArgs;
 use crate::command::output::{Case, CommandReport, FileError, Output, Suite};
 use crate::command::print;
+use crate::run::Verdict;
 use crate::scenario::text::decoded;
 
 /// The runs by their index in the sweep, each with its JSON line if `--json` is set.
@@ -37,6 +38,8 @@ pub enum MergeError {
          shards from the same commit"
     )]
     OtherResult { location: String, scenario: String, seed: u64 },
+    #[error("{location}: has no complete result, and may hide a failure; remove it, or {HINT}")]
+    Incomplete { location: String },
     #[error("{location}: {source}")]
     OtherTest { location: String, source: ShardError },
     #[error(transparent)]
@@ -48,14 +51,19 @@ pub fn command(args: &MergeArgs) -> Result<u8, MergeError> {
     let output = Output { json: args.json, junit: args.junit.as_deref(), html: None };
     output.check(&args.files)?;
     let mut lines = Vec::new();
+    let mut empty_file = None;
     for file in &args.files {
-        lines.extend(json_lines(file)?);
+        let found = json_lines(file)?;
+        if found.is_empty() {
+            empty_file = Some(file.display().to_string());
+        }
+        lines.extend(found);
     }
     let is_of_test = |line: &Line| {
         line.text.parse::<Value>().is_ok_and(|result| result.get("trials_with").is_some())
     };
     if lines.iter().find(|line| line.text.ends_with('}')).is_some_and(is_of_test) {
-        return merge_test(&lines, &output);
+        return merge_test(&lines, empty_file, &output);
     }
     let mut runs = Runs::new();
     let mut totals = Totals::default();
@@ -109,27 +117,38 @@ fn json_lines(file: &Path) -> Result<Vec<Line>, MergeError> {
     let whole = text.parse::<Value>().ok().map(|object| object.to_string());
     let numbered = whole.as_deref().unwrap_or(text).lines().zip(1_u64..);
     // A scheduler's log also contains the job's other output, in any encoding.
-    let objects = numbered.filter(|(line, _)| line.starts_with('{'));
+    let trimmed = numbered.map(|(line, number)| (line.trim_start_matches('\u{feff}'), number));
+    let objects = trimmed.filter(|(line, _)| line.starts_with('{'));
     let lines = objects.map(|(line, number)| Line {
         location: format!("{}:{number}", file.display()),
-        text: line.into(),
+        text: line.trim_end().into(),
     });
     Ok(lines.collect())
 }
 
-fn merge_test(lines: &[Line], output: &Output<'_>) -> Result<u8, MergeError> {
+/// `incomplete` is a place without a result.
+fn merge_test(
+    lines: &[Line],
+    mut incomplete: Option<String>,
+    output: &Output<'_>,
+) -> Result<u8, MergeError> {
     let mut locations = Vec::new();
     let mut results = Vec::new();
     for line in lines {
         if let Some(result) = line.parse()? {
             locations.push(&line.location);
             results.push(result);
+        } else {
+            incomplete = Some(line.location.clone());
         }
     }
     let merged = merge_shards(&results).map_err(|source| MergeError::OtherTest {
         location: locations[source.index()].clone(),
         source,
     })?;
+    if let Some(location) = incomplete.filter(|_| merged.verdict == Verdict::Held) {
+        return Err(MergeError::Incomplete { location });
+    }
     let case = Case {
         name: "all shards".into(),
         verdict: merged.verdict,

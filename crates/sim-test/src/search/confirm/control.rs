@@ -248,7 +248,12 @@ impl Search<'_> {
         let most = if failure.is_temporary { MAX_INPUTS_IF_TEMPORARY } else { usize::MAX };
         let needed = failure.inputs.min(most);
         let rounds = failure.control_rounds(baseline, needed);
-        let Some(trial) = self.run_control(baseline, &rounds)? else { return Ok(None) };
+        let control = self.run_control(baseline, &rounds)?;
+        if (self.console.is_interrupted)() {
+            let undecided = failure.undecided("the trial without faults was interrupted", None);
+            return Ok(Some(InputLimit { violation, inputs: None, undecided }));
+        }
+        let Some(trial) = control else { return Ok(None) };
         if let Some(inputs) = affected(baseline, &trial, violation).pop_first()
             && inputs < failure.inputs
         {

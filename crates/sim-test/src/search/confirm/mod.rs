@@ -1,9 +1,9 @@
 //! Repeats the faults of a failure in fresh trials, and reduces them.
 
 mod control;
+mod first;
 mod load;
 mod replay;
-mod reproductions;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Mutex;
@@ -13,8 +13,7 @@ use std::time::{Duration, Instant};
 use seedlog::message::Api;
 
 pub use self::control::{Doubtful, InputLimit};
-pub use self::reproductions::Reproductions;
-use self::reproductions::has_waited_long;
+pub use self::first::FirstReproduction;
 use super::measure::{Measurement, measure};
 use super::scheduler::{self, Jobs, Repetition};
 use super::shrink::{has_workload, shortened};
@@ -270,34 +269,6 @@ impl Search<'_> {
         Attempt { faults: faults.to_vec(), reruns, failures }
     }
 
-    /// Runs all reruns of some faults. Once a rerun has shown that the missing outputs do not come
-    /// in the long wait, the others do without it.
-    fn rerun(
-        &self,
-        baseline: &Baseline,
-        faults: &[Fault],
-        suspect: &Suspect,
-        activity: &str,
-    ) -> Result<Attempt, SearchError> {
-        let violation = suspect.diagnosis.violation;
-        let reproductions = &self.monitor.reproductions;
-        let mut trials = Vec::new();
-        if has_waited_long(suspect) && !reproductions.have_waited_long(faults) {
-            trials = self.repeat(baseline, faults, 1, activity)?;
-            let first = self.evaluate(baseline, faults, &trials, violation);
-            if !first.failures.is_empty() {
-                self.note_attempt(suspect, &first);
-            }
-        }
-        let mut test = self.context.test.clone();
-        test.skips_long_wait = reproductions.have_waited_long(faults);
-        let search = Search { context: &Context { test: &test, ..*self.context }, ..*self };
-        trials.extend(search.repeat(baseline, faults, self.reruns() - trials.len(), activity)?);
-        let attempt = self.evaluate(baseline, faults, &trials, violation);
-        self.note_attempt(suspect, &attempt);
-        Ok(attempt)
-    }
-
     /// Reruns some faults with an ordered schedule. If they do not fail every time, the failure may
     /// need a race, so they are also rerun with overlapping events.
     fn attempt(
@@ -307,7 +278,12 @@ impl Search<'_> {
         suspect: &Suspect,
         activity: &str,
     ) -> Result<Attempt, SearchError> {
-        let rerun = |search: &Search<'_>| search.rerun(baseline, faults, suspect, activity);
+        let rerun = |search: &Search<'_>| {
+            let trials = search.repeat(baseline, faults, self.reruns(), activity)?;
+            let attempt = self.evaluate(baseline, faults, &trials, suspect.diagnosis.violation);
+            self.note_attempt(baseline, suspect, &attempt);
+            Ok(attempt)
+        };
         if !self.context.clock.is_simulated() {
             return rerun(self);
         }
@@ -334,7 +310,7 @@ impl Search<'_> {
             search.repeat(baseline, faults, 1, activity)
         })?;
         let attempt = self.evaluate(baseline, faults, &trials, suspect.diagnosis.violation);
-        self.note_attempt(suspect, &attempt);
+        self.note_attempt(baseline, suspect, &attempt);
         Ok(attempt)
     }
 
@@ -396,7 +372,7 @@ impl Search<'_> {
         suspect: Suspect,
         has_passed: &dyn Fn(&[Fault]) -> bool,
     ) -> Result<Finding, SearchError> {
-        self.monitor.reproductions.clear();
+        self.monitor.first_reproduction.take();
         let Example { trial, round } = &suspect.example;
         let last = trial.rounds.len().saturating_sub(1);
         let mut candidates = vec![*round..=*round, round.saturating_sub(1)..=last, 0..=last];
@@ -426,7 +402,7 @@ impl Search<'_> {
         let found_after = suspect.found_after;
         let waited = trial.idle;
         if best.failures.is_empty() {
-            best = self.monitor.reproductions.first().unwrap_or(best);
+            best = self.monitor.first_reproduction.take().unwrap_or(best);
         }
         if best.failures.is_empty() {
             best.failures.push(suspect);

@@ -64,9 +64,7 @@ impl Drain {
             || (app.may_be_working() && is_incomplete(judgment));
         if !has_work
             && idle >= required_idle_time(app, baseline, judgment)
-            && (app.test.skips_long_wait
-                || is_repeated_loss(app, baseline, judgment)
-                || watchdog.may_accuse(app))
+            && (is_repeated_loss(app, baseline, judgment) || watchdog.may_accuse(app))
         {
             debug!(?idle, written, problems = judgment.problems.len(), "every input is decided");
             app.settled = written;

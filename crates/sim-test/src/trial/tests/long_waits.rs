@@ -76,16 +76,6 @@ fn a_loss_needs_ten_minutes_with_few_polls_and_reads() {
 }
 
 #[test]
-fn a_rerun_needs_no_long_wait_once_another_has_had_it() {
-    let mut fixture = simulated();
-    assert!(fixture.replace(&LOSES_A_BATCH).trial.idle >= Limits::LONG_WAIT);
-    fixture.test.skips_long_wait = true;
-    let outcome = fixture.replace(&LOSES_A_BATCH);
-    outcome.violation(Kind::Lost);
-    assert!(outcome.trial.idle < Duration::from_mins(1));
-}
-
-#[test]
 fn a_wait_for_a_timeout_is_neither_a_loss_nor_a_hang() {
     simulated().replace(&[Join, Poll(10), Commit, Sleep(540_000), Produce]).assert_held();
     Fixture::new().replace(&[Join, Poll(10), Sleep(120_000), Produce]).assert_held();

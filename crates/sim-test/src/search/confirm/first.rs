@@ -1,0 +1,55 @@
+//! Prints a failure as soon as one rerun has repeated it. The reduction can take minutes.
+
+use std::sync::Mutex;
+
+use super::{Attempt, Doubtful, Suspect};
+use crate::baseline::Baseline;
+use crate::diagnosis::Cause;
+use crate::fault::describe_all;
+use crate::search::{Search, lock};
+
+/// The first reruns that had the failure. They are the result if no later ones have it, as after
+/// Ctrl-C.
+#[derive(Default)]
+pub struct FirstReproduction(Mutex<Option<Attempt>>);
+
+impl FirstReproduction {
+    pub(super) fn take(&self) -> Option<Attempt> {
+        lock(&self.0).take()
+    }
+}
+
+/// Returns whether a trial without faults, or one with the real clock, may still explain a failure.
+fn may_be_dismissed(baseline: &Baseline, Suspect { diagnosis, example, .. }: &Suspect) -> bool {
+    example.trial.history.has_outside_server
+        || Doubtful::of(baseline, diagnosis, &example.trial, example.faults()).is_some()
+}
+
+impl Search<'_> {
+    pub(super) fn note_attempt(&self, baseline: &Baseline, suspect: &Suspect, attempt: &Attempt) {
+        let mut first = lock(&self.monitor.first_reproduction.0);
+        match (&mut *first, attempt.failures.first()) {
+            (None, Some(failure)) => {
+                *first = Some(attempt.clone());
+                if !may_be_dismissed(baseline, failure) {
+                    self.print_reproduction(suspect, failure, attempt);
+                }
+            }
+            (Some(first), None) if first.faults == attempt.faults => {
+                first.reruns.count += attempt.reruns.count;
+                first.reruns.without_result += attempt.reruns.without_result;
+            }
+            (None, None) | (Some(_), _) => {}
+        }
+    }
+
+    fn print_reproduction(&self, suspect: &Suspect, failure: &Suspect, attempt: &Attempt) {
+        let diagnosis = &failure.diagnosis;
+        let faults = describe_all(&attempt.faults);
+        (self.console.line)(&format!("reproduced: {} after {faults}", diagnosis.summary));
+        if diagnosis.cause == suspect.diagnosis.cause && diagnosis.cause != Cause::Unknown {
+            (self.console.line)(&format!("cause in both trials: {}", diagnosis.explanation));
+        }
+        (self.console.line)("reducing it and counting reruns; for the report now, press Ctrl-C");
+    }
+}
