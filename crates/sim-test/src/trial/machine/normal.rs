@@ -31,6 +31,10 @@ const ERROR_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long it may take for its first output if it has rejected only some inputs.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(35);
 const MANY_REJECTIONS: usize = 50;
+/// An application works until it has been idle for this long.
+const WORKING_PAUSE: Duration = Duration::from_millis(500);
+/// The time between two checks of a working application, for each thousand inputs.
+const WORKING_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 const MAX_FAILED_STARTS: u32 = 3;
 /// The time after which a run says that the application is slow.
 const SLOW_AFTER: Duration = Duration::from_secs(10);
@@ -53,7 +57,7 @@ pub enum Normal {
     /// Waits until the application has done all that it does for the inputs so far.
     Draining {
         pass: Pass,
-        next_check: Instant,
+        checked_at: Instant,
     },
     Settled,
 }
@@ -88,14 +92,15 @@ impl Normal {
             }
             Normal::Starting => app.poll_ready().then(|| begin_pass(app, Pass::First)),
             Normal::Writing { pass, bursts } => {
-                let next_check = app.now() + JUDGE_INTERVAL;
-                bursts.poll(app)?.then_some(Normal::Draining { pass: *pass, next_check })
+                let checked_at = app.now();
+                bursts.poll(app)?.then_some(Normal::Draining { pass: *pass, checked_at })
             }
-            Normal::Draining { pass, next_check } => {
-                if app.entities.are_waiting || !app.clock.has_reached(*next_check) {
+            Normal::Draining { pass, checked_at } => {
+                let next_check = *checked_at + check_interval(app);
+                if app.entities.are_waiting || !app.clock.has_reached(next_check) {
                     return Ok(None);
                 }
-                *next_check = app.now() + JUDGE_INTERVAL.max(app.scan_interval() / 4);
+                *checked_at = app.now();
                 if app.is_caught_up(false) {
                     app.read_sink();
                 }
@@ -105,6 +110,18 @@ impl Normal {
             Normal::Settled => None,
         })
     }
+}
+
+/// Returns the time between two checks, each of which reads all outputs. While the application
+/// works, it grows with the inputs, so that the number of checks does not.
+fn check_interval(app: &App<'_>) -> Duration {
+    let thousands = u32::try_from(app.history.inputs.len() / 1_000).unwrap_or(u32::MAX);
+    let interval = if app.clock.idle() < WORKING_PAUSE {
+        WORKING_CHECK_INTERVAL * thousands
+    } else {
+        app.scan_interval() / 4
+    };
+    interval.max(JUDGE_INTERVAL)
 }
 
 /// Returns whether the application has been stalled for some time, if that time can be skipped.
