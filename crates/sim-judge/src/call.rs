@@ -351,6 +351,22 @@ impl Call {
         !self.inputs.is_empty() || !self.returned.is_empty()
     }
 
+    pub fn has_same_row(&self, other: &Call) -> bool {
+        other.operation.has_same_object(&self.operation)
+            && (self.keys.iter().all(|key| other.keys.contains(key))
+                || other.keys.iter().all(|key| self.keys.contains(key)))
+            && self.keys.is_empty() == other.keys.is_empty()
+    }
+
+    /// Returns whether a write may change what this call has read.
+    pub fn may_conflict_with(&self, write: &Call) -> bool {
+        let is_of_whole_table = self.keys.is_empty() && self.operation.protocol == Protocol::Store;
+        self.has_same_row(write)
+            || (self.operation.has_same_object(&write.operation)
+                && (is_of_whole_table
+                    || self.inputs.iter().any(|input| write.inputs.contains(input))))
+    }
+
     /// Returns whether it changes something if it is committed.
     pub fn is_change(&self) -> bool {
         !self.is_read() && self.rows != Some(0)

@@ -129,7 +129,10 @@ impl Entry {
         // Some drivers combine writes only by chance, even in a backlog.
         let awaits_bulk_write = self.case.faults[0].action == Action::Backlog
             && self.case.main_fault().action == Action::PartialFailure;
-        (is_absent && (awaits_bulk_write || self.case.faults.iter().any(Fault::awaits_lookup)))
+        // Not every client validates its position.
+        *miss == Miss::NoRequest(Api::OffsetForLeaderEpoch.into())
+            || (is_absent
+                && (awaits_bulk_write || self.case.faults.iter().any(Fault::awaits_lookup)))
             || *miss == Miss::NoEarlyCommit
             || (self.is_at_recovery && (is_absent || *miss == Miss::ErrorNotReceived))
     }
@@ -316,6 +319,7 @@ fn recovery_in<'a>(
     let is_quick = fault.action == Action::Terminate
         || (fault.seconds.is_none()
             && !fault.action.needs_second_instance()
+            && fault.action.class() != Class::Races
             && !fault.request.is_none());
     // A member notices a rebalance only at its next heartbeat, which may come a round later.
     let mut earlier = trial.rounds[..index].iter().rev().take(2).flat_map(|round| &round.fired);

@@ -459,6 +459,7 @@ pub fn plan_scope() -> Scope {
         classes: Class::DEFAULT.into(),
         is_replicated: true,
         has_fixed_port: false,
+        upgraded: Vec::new(),
         skipped: Vec::new(),
         impossible: Vec::new(),
         shard: Shard::new(0, 1),

@@ -71,6 +71,7 @@ pub enum Miss {
     HiddenByRebalance,
     Unjudged,
     UnknownInputs,
+    NoUpgrade,
 }
 
 impl Miss {
@@ -91,6 +92,7 @@ impl Miss {
                 "an input that was not accepted may have arrived, so the right totals are unknown"
                     .into()
             }
+            Miss::NoUpgrade => "the test has no command for upgrade".into(),
             Miss::NoChange => "the cluster could not carry it out".into(),
             Miss::HiddenByRebalance => "a rebalance aborted the same transaction".into(),
         }

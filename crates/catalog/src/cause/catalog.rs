@@ -212,7 +212,7 @@ catalog! {
                    no effect",
             fix: "derive the key from the ID of the input, so that no other input has it";
         LostUpdate = "lost-update",
-            text: "an instance writes on the basis of a row that another instance has changed \
+            text: "a handler writes on the basis of a row that another handler has changed \
                    since it was read (lost update)",
             fix: "lock the row with SELECT ... FOR UPDATE, or compute the new value in the \
                   UPDATE; to skip duplicates, insert the marker first and rely on its unique key";
@@ -532,7 +532,7 @@ catalog! {
                   new one is higher";
         CheckThenAct = "check-then-act",
             text: "two handlers read the same data before either has committed, and both act on \
-                   what they read",
+                   what they read (check-then-act)",
             fix: "lock the data when reading it, or repeat the condition in the write and check \
                   its result";
         PartialState = "partial-state",
@@ -540,5 +540,21 @@ catalog! {
                    some of them",
             fix: "make these writes in one transaction; if readers may see the state between \
                   them, use never-at-rest instead of never";
+        WriteSkew = "write-skew",
+            text: "two handlers check the same data and then change different parts of it, so \
+                   neither notices the other (write skew)",
+            fix: "use serializable transactions and retry them, or let both handlers lock the \
+                  same row before their check";
+        AssumedOrder = "assumed-order",
+            text: "the result depends on the order of inputs in different partitions, which Kafka \
+                   does not keep",
+            fix: "store an input that comes early until the other arrives, or send both to one \
+                  topic with the same key; if the second is written only after the first was \
+                  handled, pass --skip lag";
+        IncompatibleVersions = "incompatible-versions",
+            text: "one version of the application repeats the work that the other version has done \
+                   for an input",
+            fix: "let each version recognize the markers and keys that the other writes; change \
+                  their format in two releases, of which the first only learns to read it";
     }
 }

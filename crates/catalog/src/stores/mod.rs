@@ -79,6 +79,10 @@ pub struct Idioms {
     pub atomic_writes: &'static str,
     /// The setting that makes a client wait for its writes, such as `synchronous_commit = on`.
     pub confirmed_writes: &'static str,
+    /// How a write fails or waits if its condition no longer holds.
+    pub checked_write: &'static str,
+    /// How handlers that write different rows exclude each other.
+    pub serial_handlers: &'static str,
 }
 
 /// An error of a product that has a meaning for a test.

@@ -2,6 +2,11 @@
 
 use super::{ErrorCode, ErrorKind, Idioms, Site, StoreKind, Words};
 
+const CHECKED_SQL_WRITE: &str =
+    "SELECT FOR UPDATE, or the condition in the WHERE clause and a check of the row count";
+const SERIAL_SQL_HANDLERS: &str = "the isolation level SERIALIZABLE and a retry, a constraint, or \
+    SELECT FOR UPDATE of a row that both share; REPEATABLE READ is not enough";
+
 pub const WRITE_CONFLICT: &str = "112";
 
 /// Stands for the code of an item that follows a failed one in an ordered write.
@@ -21,6 +26,8 @@ pub static POSTGRES: StoreKind = StoreKind {
         atomic_update: "SET n = n + 1 or SELECT FOR UPDATE",
         atomic_writes: "one transaction",
         confirmed_writes: "synchronous_commit = on",
+        checked_write: CHECKED_SQL_WRITE,
+        serial_handlers: SERIAL_SQL_HANDLERS,
     },
     errors: &[
         ErrorCode {
@@ -68,6 +75,8 @@ pub static MYSQL: StoreKind = StoreKind {
         atomic_update: "SET n = n + 1 or SELECT FOR UPDATE",
         atomic_writes: "one transaction",
         confirmed_writes: "innodb_flush_log_at_trx_commit = 1",
+        checked_write: CHECKED_SQL_WRITE,
+        serial_handlers: SERIAL_SQL_HANDLERS,
     },
     errors: &[
         ErrorCode {
@@ -115,6 +124,8 @@ pub static MONGODB: StoreKind = StoreKind {
         atomic_update: "$inc, or a version in the filter of the update",
         atomic_writes: "one transaction or one document",
         confirmed_writes: "the write concern w=majority",
+        checked_write: "the condition in the filter of the update, and a check of matchedCount",
+        serial_handlers: "a unique index, or transactions that both update one shared document",
     },
     errors: &[
         // Outside a transaction, the server itself retries after a conflict.
@@ -178,6 +189,8 @@ pub static REDIS: StoreKind = StoreKind {
         atomic_update: "INCRBY, a script, or WATCH",
         atomic_writes: "one script or one MULTI with WATCH",
         confirmed_writes: "CLIENT REPLY ON",
+        checked_write: "a script, or WATCH and a retry",
+        serial_handlers: "a script, or WATCH of every key that the check reads",
     },
     errors: &[
         ErrorCode {

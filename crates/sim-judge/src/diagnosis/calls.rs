@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::dependency::{Race, is_command, outbox_removal};
+use super::dependency::{is_command, outbox_removal};
+use super::race::Race;
 use super::timeline::{Fact, FactKind};
 use crate::call::{Access, Call, CallError, Protocol, Replication};
 use crate::history::{History, describe_duration, names_only_entity};

@@ -1,7 +1,7 @@
 //! The conditions of the causes that lie between Kafka and a database, an API or another store.
 
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
@@ -15,67 +15,12 @@ use crate::history::{Batch, Commit, Destination, History, Name, Submission, Trac
 use crate::instance::Instance;
 use crate::verdict::{Problem, unfinished};
 
-/// The most calls of an instance between a read and a write that rests on it.
-const MAX_CALLS_AFTER_READ: usize = 1_000;
-
 /// When an instance declared an input done, with a commit or a response.
 struct Completion<'a> {
     at: Instant,
     by: &'a Instance,
     /// `None` for a response.
     commit: Option<&'a Commit>,
-}
-
-/// A write that rests on a read of a row that another instance has changed in between.
-pub struct Race<'a> {
-    pub read: &'a Call,
-    pub other: &'a Call,
-    pub write: &'a Call,
-}
-
-pub(super) fn is_same_row(read: &Call, call: &Call) -> bool {
-    call.operation.has_same_object(&read.operation)
-        && (read.keys.iter().all(|key| call.keys.contains(key))
-            || call.keys.iter().all(|key| read.keys.contains(key)))
-        && read.keys.is_empty() == call.keys.is_empty()
-}
-
-/// Returns the write that rests on a read, among the later calls of its instance.
-fn write_after<'a>(read: &Call, later: &[&'a Call], table: Option<&Name>) -> Option<&'a Call> {
-    // What the instance did until it read that row again, or checked another input.
-    let mut later = later.iter().copied().take(MAX_CALLS_AFTER_READ).take_while(|call| {
-        !(call.is_read() && is_same_row(read, call))
-            && (read.inputs.is_empty() || call.operation != read.operation)
-    });
-    later.find(|call| {
-        call.has_effect()
-            && table.is_none_or(|table| call.operation.is_on_table(table))
-            && (!read.inputs.is_empty() || (call.overwrites && is_same_row(read, call)))
-    })
-}
-
-/// Returns the first race whose read and write are among the calls of one instance.
-fn first_race<'a>(
-    history: &'a History,
-    own: &[&'a Call],
-    table: Option<&Name>,
-) -> Option<Race<'a>> {
-    let mut others: Vec<&Call> =
-        history.calls.iter().filter(|call| call.by != own[0].by && call.has_effect()).collect();
-    others.sort_by_key(|call| call.committed);
-    let longest = others.iter().filter_map(|call| Some(call.committed?.since(call.at))).max()?;
-    own.iter().enumerate().find_map(|(index, &read)| {
-        if !read.is_read() || read.operation.protocol != Protocol::Store {
-            return None;
-        }
-        let write = write_after(read, &own[index + 1..], table)?;
-        let until = Some(write.executed? + longest);
-        let first = others.partition_point(|call| call.committed <= read.executed);
-        let mut between = others[first..].iter().take_while(|call| call.committed <= until);
-        let other =
-            *between.find(|call| call.executed < write.executed && is_same_row(read, call))?;
-        Some(Race { read, other, write })
-    })
 }
 
 /// Returns the committed call that deleted or marked the outbox row of an input.
@@ -536,8 +481,18 @@ impl<'a> Evidence<'a> {
 
     /// Explains why the work for an input was done again with a call.
     fn explain_repetition(&self, input: usize, last: &Call) -> Explanation {
-        Explanation::at_call(self.kind_of_repetition(input, last), last)
-            .narrowed_to(self.explain_expired_lock(last))
+        let special =
+            self.explain_expired_lock(last).or_else(|| self.explain_by_versions(input, last));
+        Explanation::at_call(self.kind_of_repetition(input, last), last).narrowed_to(special)
+    }
+
+    /// Explains a write that the other version of the application had already made.
+    fn explain_by_versions(&self, input: usize, last: &Call) -> Option<Explanation> {
+        let history = self.history;
+        let mut writes = history.calls_of(input).filter(|call| call.has_effect());
+        let first = writes.find(|call| call.operation == last.operation)?;
+        (history.is_upgraded(&first.by) != history.is_upgraded(&last.by))
+            .then(|| Explanation::new(Cause::IncompatibleVersions, &last.by))
     }
 
     /// Explains repeated work whose marker was written, and was gone at the next delivery.
@@ -586,23 +541,13 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// Returns a race that has changed a table, or any table.
-    pub(super) fn race(&self, table: Option<&Name>) -> Option<Race<'a>> {
-        let mut by_instance: BTreeMap<&Instance, Vec<&Call>> = BTreeMap::new();
-        for call in self.history.calls.iter().filter(|call| !self.locks.is_used_by(call)) {
-            by_instance.entry(&call.by).or_default().push(call);
-        }
-        let races = by_instance.values().filter_map(|own| first_race(self.history, own, table));
-        races.min_by_key(|race| race.read.at)
-    }
-
     /// Explains wrong rows in a table, or a failed check, where no token shows the affected input.
     pub(super) fn explain_table(&self, table: Option<&Name>) -> Option<Explanation> {
         if let found @ Some(_) = self.explain_state_after_crash(table) {
             return found;
-        } else if let Some(Race { write, .. }) = self.race(table) {
-            let general = Explanation::at_call(Cause::LostUpdate, write);
-            return Some(general.narrowed_to(self.explain_expired_lock(write)));
+        } else if let Some(race) = self.race(table) {
+            let general = race.explain(self.history, Cause::LostUpdate);
+            return Some(general.narrowed_to(self.explain_expired_lock(race.write)));
         }
         let history = self.history;
         let normal = &self.baseline.history;

@@ -8,6 +8,7 @@ use seedlog::message::Api;
 use super::software::{Product, product};
 use super::{Cause, Culprit, Detail, Evidence, Explanation, Software, idiom};
 use crate::call::ErrorKind;
+use crate::fault::Action;
 use crate::history::Destination;
 use crate::verdict::excess;
 
@@ -215,6 +216,12 @@ impl Evidence<'_> {
                 "keep the connector's slot when it stops; if Debezium reads an outbox whose rows \
                  are deleted, set snapshot.mode=no_data, because a repeated snapshot skips them",
             );
+        }
+        if cause == Cause::Skipped && self.actions().any(|action| action == Action::Retention) {
+            return Fix::setting(format!(
+                "if the stored offset is out of range, continue at the oldest record, with {}",
+                earliest_offset(software, product)
+            ));
         }
         if let Some(setting) = client_setting(cause, software) {
             return Fix::setting(format!("set {setting}"));

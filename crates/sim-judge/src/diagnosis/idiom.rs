@@ -12,7 +12,7 @@ pub fn explanation(cause: Cause, store: Option<&StoreKind>) -> String {
     };
     match cause {
         Cause::LostUpdate => format!(
-            "an instance writes on the basis of a {row} that another instance has changed since it \
+            "a handler writes on the basis of a {row} that another handler has changed since it \
              was read (lost update)"
         ),
         Cause::SplitTransaction => {
@@ -24,7 +24,15 @@ pub fn explanation(cause: Cause, store: Option<&StoreKind>) -> String {
 
 /// Returns `None` if the general fix needs no idiom.
 pub fn fix(cause: Cause, store: &StoreKind) -> Option<String> {
-    let Idioms { insert_once, atomic_update, atomic_writes, confirmed_writes, .. } = store.idioms;
+    let Idioms {
+        insert_once,
+        atomic_update,
+        atomic_writes,
+        confirmed_writes,
+        checked_write,
+        serial_handlers,
+        ..
+    } = store.idioms;
     let Words { table, .. } = store.words;
     Some(match cause {
         Cause::NonIdempotentWrite => format!(
@@ -36,7 +44,10 @@ pub fn fix(cause: Cause, store: &StoreKind) -> Option<String> {
             "read and change the value atomically, with {atomic_update}; to skip duplicates, write \
              a marker in the same step, with {insert_once}"
         ),
-
+        Cause::CheckThenAct => {
+            format!("make the check and the write one step, with {checked_write}")
+        }
+        Cause::WriteSkew => format!("make the two handlers conflict, with {serial_handlers}"),
         Cause::LockExpired => format!(
             "a pause can outlast any expiry, so make the write safe without the lock: write once \
              with {insert_once}, and change a value with {atomic_update}"

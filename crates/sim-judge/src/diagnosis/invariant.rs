@@ -122,10 +122,10 @@ impl<'a> Failure<'a> {
         let last =
             self.writes().filter_map(|call| call.committed).filter(|at| *at <= rows.at).max();
         let is_at_rest = invariant.condition == Condition::NeverAtRest;
-        let race = entity.check_then_act(|write| {
+        let race = entity.race(|write| {
             write.committed == last || (is_at_rest && invariant.guards(&destination_of(write)))
         });
-        race.or_else(|| {
+        race.or_else(|| entity.overtaking()).or_else(|| {
             let late = entity.inputs.iter().find_map(|input| late_commit(entity.history, *input));
             entity.event_before_commit().or(late).filter(|_| is_at_rest)
         })

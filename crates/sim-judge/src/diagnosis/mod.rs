@@ -4,8 +4,8 @@
 //! of each cause, and `check` has those for a check without tokens. Otherwise the cause is unknown.
 //! `dropped`, `redelivery` and `blocked` have those of the causes that need no failure.
 //! `store_error`, `expiry` and `crash` have those that depend on what a store guarantees.
-//! `ordering` has those in the order of commits. `invariant` and `outcome` apply to the rules of a
-//! test file, and follow a whole `entity`.
+//! `ordering` has those in the order of commits and inputs, and `race` those of two handlers.
+//! `invariant` and `outcome` apply to the rules of a test file, and follow a whole `entity`.
 //! `step` finds where a pipeline lost an input, and `fix` and `idiom` word the advice.
 //! `timeline` and `calls` list the facts about one affected input.
 
@@ -28,6 +28,7 @@ mod order;
 mod ordering;
 mod outcome;
 mod producer;
+mod race;
 mod redelivery;
 mod replication;
 mod shutdown;
@@ -60,6 +61,7 @@ use fix::Fix;
 pub(crate) use invariant::diagnose_invariant;
 pub use known_issue::KnownIssue;
 pub(crate) use ordering::diagnose_commit_race;
+pub use race::{HandlerRequest, Interleaving};
 pub use software::recognize;
 pub use timeline::{Fact, FactKind};
 
@@ -89,6 +91,8 @@ pub struct Diagnosis {
     pub software: Software,
     pub library: Option<String>,
     pub bad_rows: Option<BadRows>,
+    /// The two handlers of a race.
+    pub interleaving: Option<Interleaving>,
 }
 
 impl Diagnosis {
@@ -115,6 +119,7 @@ impl Diagnosis {
             software,
             library: None,
             bad_rows: None,
+            interleaving: None,
         }
     }
 
@@ -132,6 +137,7 @@ impl Diagnosis {
             summary,
             fix: fix.unwrap_or(general.fix),
             explanation: explanation.map_or(general.explanation, Explanation::text),
+            interleaving: explanation.and_then(|found| found.interleaving.as_deref().cloned()),
             ..general
         }
     }
@@ -157,6 +163,7 @@ struct Explanation {
     fact: Option<Fact>,
     /// The store that the fix is about.
     store: Option<&'static StoreKind>,
+    interleaving: Option<Box<Interleaving>>,
 }
 
 impl Explanation {
@@ -169,6 +176,7 @@ impl Explanation {
             general_cause: None,
             fact: None,
             store: None,
+            interleaving: None,
         }
     }
 
@@ -196,6 +204,7 @@ impl Explanation {
             Some(special) => Explanation {
                 general_cause: Some(self.cause),
                 store: special.store.or(self.store),
+                interleaving: self.interleaving,
                 ..special
             },
             None => self,
@@ -296,13 +305,12 @@ pub fn diagnose(
     let input = problem.map(|problem| problem.input).or(change.and_then(|change| change.input));
     let input = input.or(explanation.as_ref().and_then(|explanation| explanation.input));
     let input = input.or_else(|| evidence.input_for_check().filter(|_| follows_input));
-    let table = change.and_then(|change| change.destination.table());
     let general_cause = explanation.as_ref().and_then(|explanation| explanation.general_cause);
-    let race = (general_cause.unwrap_or(cause) == Cause::LostUpdate)
-        .then(|| evidence.race(table))
-        .flatten();
+    let interleaving =
+        explanation.as_ref().and_then(|found| found.interleaving.as_deref().cloned());
+    let race = interleaving.as_ref().filter(|_| problem.is_none());
     let input = if race.is_none() { input } else { None };
-    let calls = race.as_ref().map_or_else(|| calls::of(history, input), calls::of_race);
+    let calls = race.map_or_else(|| calls::of(history, input), |race| race.facts.clone());
     let hang = history.hang.as_ref().filter(|_| violation == Violation::Claim(Kind::Stuck));
     let mut timeline = match hang.zip(input) {
         Some((hang, input)) => evidence.stuck_timeline(hang, input),
@@ -353,6 +361,7 @@ pub fn diagnose(
         software,
         library: software::library(software, &signature),
         bad_rows: None,
+        interleaving,
     }
 }
 
@@ -448,7 +457,9 @@ impl<'a> Evidence<'a> {
                 ReportedProblem::default()
             }
             Violation::Check => ReportedProblem {
-                explanation: self.explain_table(None).or_else(|| self.explain_check()),
+                explanation: (self.explain_race_after_fault())
+                    .or_else(|| self.explain_table(None))
+                    .or_else(|| self.explain_check()),
                 ..ReportedProblem::default()
             },
             Violation::Claim(Kind::Changed) => {
@@ -479,6 +490,9 @@ impl<'a> Evidence<'a> {
 
     fn explain_problem(&self, problem: &Problem) -> Option<Explanation> {
         let input = problem.input;
+        if let found @ Some(_) = self.explain_by_order(problem) {
+            return found;
+        }
         if let Some(stale) = self.stale_write_for(problem) {
             return Some(self.explain_stale_write(&stale));
         }

@@ -2,56 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use super::dependency::is_same_row;
 use super::entity::Entity;
 use super::{Cause, Diagnosis, Evidence, Explanation, Fact};
-use crate::call::{Access, Call, Protocol};
+use crate::call::{Access, Call};
 use crate::claim::Kind;
-use crate::history::{Destination, History, Logged, Name};
+use crate::fault::Action;
+use crate::history::{Destination, Fetch, History, Logged, Name};
 use crate::overwrites::StaleWrite;
 use crate::tokens::token;
 use crate::verdict::{Violation, diversions, stale_writes_to};
 
-/// Returns whether a read and a write may concern the same row.
-fn may_conflict(read: &Call, write: &Call) -> bool {
-    is_same_row(read, write)
-        || (read.operation.has_same_object(&write.operation)
-            && read.inputs.iter().any(|input| write.inputs.contains(input)))
-}
-
 impl<'a> Entity<'a> {
-    /// Returns the read without a lock on which a write rests.
-    fn read_before(&self, write: &Call) -> Option<&'a Call> {
-        let reads = self.calls.iter().copied().filter(|read| {
-            read.is_read()
-                && read.operation.protocol == Protocol::Store
-                && read.by == write.by
-                && read.at <= write.at
-                && may_conflict(read, write)
-        });
-        reads
-            .max_by_key(|read| (read.transaction == write.transaction, read.at))
-            .filter(|read| !read.locks_rows && read.executed.is_some())
-    }
-
-    /// Finds two handlers that have read the same data before either has committed its change.
-    pub fn check_then_act(&self, is_relevant: impl Fn(&Call) -> bool) -> Option<Explanation> {
-        let writes = self.calls.iter().copied().filter(|call| call.has_effect());
-        let last = writes.clone().filter(|write| is_relevant(write)).find(|write| {
-            self.read_before(write).is_some_and(|read| {
-                writes.clone().any(|other| {
-                    other.transaction != write.transaction
-                        && (read.executed..write.committed).contains(&other.committed)
-                        && may_conflict(read, other)
-                        && self
-                            .read_before(other)
-                            .is_some_and(|first| first.transaction != read.transaction)
-                })
-            })
-        })?;
-        Some(Explanation::at_call(Cause::CheckThenAct, last))
-    }
-
     /// Returns the writes whose transaction was open when their instance published an event.
     pub fn announced_writes(&self) -> impl Iterator<Item = &'a Call> {
         self.calls.iter().copied().filter(|write| {
@@ -91,6 +52,52 @@ impl<'a> Entity<'a> {
             })
         })?;
         Some(Explanation::at_call(Cause::EventBeforeCommit, write))
+    }
+}
+
+/// Returns the first delivery of an input from its topic.
+fn first_fetch(history: &History, input: usize) -> Option<&Fetch> {
+    let trace = &history.inputs[input];
+    trace.fetches.iter().find(|fetch| fetch.topic == trace.partition.topic)
+}
+
+impl Entity<'_> {
+    /// Finds an input that has overtaken an earlier one, if nothing but a lag has disturbed them.
+    pub fn overtaking(&self) -> Option<Explanation> {
+        let history = self.history;
+        let since = history.round_start(history.inputs[*self.inputs.first()?].written);
+        let until = history.round_starts.iter().find(|start| **start > since);
+        let events = (history.events.iter())
+            .filter(|event| event.at >= since && until.is_none_or(|until| event.at < *until));
+        let faults = Vec::from_iter(events.filter_map(|event| event.disruption()));
+        let [lag] = faults[..] else { return None };
+        if lag.action != Action::Lag || self.inputs.iter().any(|input| history.is_disturbed(*input))
+        {
+            return None;
+        }
+        let is_late = |input: &usize| {
+            let partition = &history.inputs[*input].partition;
+            lag.topic.as_deref() == Some(&*partition.topic)
+                && lag.partition.is_none_or(|index| index == partition.index)
+        };
+        self.inputs.iter().filter(|input| is_late(input)).find_map(|&late| {
+            let arrival = first_fetch(history, late)?;
+            let mut others = self
+                .inputs
+                .iter()
+                .filter(|other| !is_late(other) && (!history.steps.exist() || **other > late));
+            let early = *others.find(|other| {
+                first_fetch(history, **other).is_some_and(|fetch| fetch.at < arrival.at)
+            })?;
+            let fetch = first_fetch(history, early)?;
+            let text = format!(
+                "{} had not yet got input {} from {}",
+                fetch.by,
+                token(late),
+                history.inputs[late].partition
+            );
+            Some(Explanation::new(Cause::AssumedOrder, &fetch.by).with_fact(fetch.at, text))
+        })
     }
 }
 

@@ -7,6 +7,7 @@ use seedlog::time::Instant;
 use super::entity::Entity;
 use super::{Cause, Diagnosis, Evidence, Explanation, Fact, timeline, timeline_of};
 use crate::claim::Kind;
+use crate::fault::{Action, Class};
 use crate::history::Fetch;
 use crate::overwrites::StaleWrite;
 use crate::tokens::token;
@@ -26,7 +27,7 @@ impl<'a> Evidence<'a> {
         let end = facts.last().map_or(history.active, |last| last.at);
         let explanation;
         let effect = if let Some([one, other]) = both_alternatives(baseline, history, input) {
-            explanation = entity.check_then_act(|_| true).or_else(|| self.decided_again(input));
+            explanation = entity.race(|_| true).or_else(|| self.decided_again(input));
             facts.push(Fact::about(
                 end,
                 &one,
@@ -98,17 +99,43 @@ impl<'a> Evidence<'a> {
             .filter(|_| matches!(problem.kind, Kind::Lost | Kind::Reordered))
     }
 
-    /// Returns the timeline of a problem if other inputs are a part of it.
-    pub(super) fn shared_timeline(&self, problem: &Problem) -> Option<Vec<Fact>> {
-        let stale = self
-            .stale_write_for(problem)
-            .into_iter()
-            .flat_map(|stale| [stale.older.input, stale.newer.input]);
-        let inputs = Vec::from_iter(stale.chain(self.history.entity_of(problem.input)));
-        if inputs.len() == 1 {
+    /// Returns the inputs that have a part in a problem.
+    pub(super) fn related_to(&self, problem: &Problem) -> Entity<'a> {
+        let Evidence { baseline, history, .. } = *self;
+        let stale = self.stale_write_for(problem).into_iter();
+        let mut inputs =
+            Vec::from_iter(stale.flat_map(|stale| [stale.older.input, stale.newer.input]));
+        inputs.push(problem.input);
+        if self.actions().any(|action| action == Action::Lag) {
+            // Without faults, these share a call with it, as a payment does with its order.
+            let base = problem.input % baseline.count();
+            let calls = baseline.history.calls_of(base).filter(|call| call.inputs.len() == 2);
+            let partners = calls.flat_map(|call| &call.inputs).filter(|other| {
+                let topic = |input: usize| &baseline.history.inputs[input].partition.topic;
+                topic(**other) != topic(base)
+            });
+            inputs.extend(partners.map(|other| problem.input - base + other));
+        }
+        Entity::new(history, inputs, &[])
+    }
+
+    /// Explains a wrong number of outputs by the order of inputs that nothing else has disturbed.
+    pub(super) fn explain_by_order(&self, problem: &Problem) -> Option<Explanation> {
+        if !self.actions().any(|action| action.class() == Class::Races) {
             return None;
         }
-        let mut facts = Entity::new(self.history, inputs, &[]).timeline(Instant::FAR);
+        let entity = self.related_to(problem);
+        let is_undisturbed = !entity.inputs.iter().any(|input| self.history.is_disturbed(*input));
+        entity.overtaking().or_else(|| entity.race(|_| true).filter(|_| is_undisturbed))
+    }
+
+    /// Returns the timeline of a problem if other inputs are a part of it.
+    pub(super) fn shared_timeline(&self, problem: &Problem) -> Option<Vec<Fact>> {
+        let entity = self.related_to(problem);
+        if entity.inputs.len() == 1 {
+            return None;
+        }
+        let mut facts = entity.timeline(Instant::FAR);
         facts.push(timeline::result(self.history, problem, facts.last()?.at));
         Some(facts)
     }

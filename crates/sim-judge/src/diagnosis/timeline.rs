@@ -386,6 +386,9 @@ fn describe_departure(history: &History, instance: &Instance, at: Instant) -> Op
 
 fn describe(history: &History, Event { at, instance, kind }: &Event) -> Option<String> {
     Some(match kind {
+        EventKind::Started if history.is_upgraded(instance) => {
+            format!("the test started {instance} with the new version")
+        }
         EventKind::Started => format!("the test started {instance}"),
         EventKind::Fault(fault) => fault.describe(instance),
         EventKind::Resumed => format!("{instance} continued"),

@@ -110,6 +110,18 @@ pub enum Action {
     AbortedTransactions,
     /// The producer of an input sends it twice.
     RepeatedInput,
+    /// Retention deletes the records at the stored position while the application is down.
+    Retention,
+    /// Inputs arrive while the application is down, and their leaders then move.
+    ElectionInBacklog,
+    /// A handler is delayed between two of its requests while the other handlers run.
+    Race,
+    /// The records of one topic or partition arrive after those of the others.
+    Lag,
+    /// From now on, instances start with the command of `upgrade`.
+    Upgrade,
+    /// From now on, they start with their usual command again.
+    Rollback,
 }
 
 /// A pattern for the actions that `records` defines.
@@ -128,6 +140,8 @@ macro_rules! record_actions {
             | Action::CompactedInput
             | Action::AbortedTransactions
             | Action::RepeatedInput
+            | Action::Retention
+            | Action::ElectionInBacklog
     };
 }
 pub(super) use record_actions;
@@ -195,7 +209,14 @@ impl Action {
                 .seconds(FAILOVER_SECONDS)
                 .variant_of(&[Failover]),
             AddPartitions => Properties::long(Impact::None),
-            ExpireOffsets => Properties::new(Impact::Terminates),
+            ExpireOffsets | Retention => Properties::new(Impact::Terminates),
+            ElectionInBacklog => {
+                Properties::new(Impact::MovesLeaders).variant_of(&[Terminate, Failover, Backlog])
+            }
+            Race => Properties::new(Impact::None),
+            Lag => Properties::new(Impact::None).seconds(HOLD_SECONDS),
+            Upgrade => Properties::new(Impact::None),
+            Rollback => Properties::new(Impact::None).variant_of(&[Upgrade]),
             SteadyInput
             | Backlog
             | LargeBatches
@@ -266,6 +287,11 @@ impl Action {
     /// Returns whether it decides how many inputs arrive, and when.
     pub const fn is_workload(self) -> bool {
         matches!(self, Action::SteadyInput | Action::Backlog)
+    }
+
+    /// Returns whether it chooses the command with which instances start.
+    pub const fn changes_version(self) -> bool {
+        matches!(self, Action::Upgrade | Action::Rollback)
     }
 
     /// Returns whether an instance has to start.

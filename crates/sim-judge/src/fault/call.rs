@@ -5,6 +5,7 @@ use std::fmt::{self, Display, Formatter};
 use seedlog_catalog::stores::{StoreKind, store_named};
 use serde::{Deserialize, Serialize};
 
+use super::Target;
 use crate::call::Call;
 
 /// Follows the operation of a point that has only the reads that lock rows.
@@ -19,6 +20,15 @@ pub struct CallPoint {
     /// Which of several such calls for one input it is, if not the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub occurrence: Option<usize>,
+}
+
+/// The request before which the second handler of a race stops. Replay files store this.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct OtherHandler {
+    pub process: String,
+    pub request: Target,
+    pub call: CallPoint,
 }
 
 impl CallPoint {

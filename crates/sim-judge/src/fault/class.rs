@@ -24,6 +24,7 @@ use super::{Action, Fault};
 pub enum Class {
     Load,
     Deploys,
+    Races,
     Crashes,
     Errors,
     Outages,
@@ -33,8 +34,8 @@ pub enum Class {
 
 impl Class {
     /// The classes that run unless the user names some.
-    pub const DEFAULT: [Class; 5] =
-        [Class::Load, Class::Deploys, Class::Crashes, Class::Errors, Class::Outages];
+    pub const DEFAULT: [Class; 6] =
+        [Class::Load, Class::Deploys, Class::Races, Class::Crashes, Class::Errors, Class::Outages];
 
     pub fn name(self) -> &'static str {
         self.into()
@@ -50,11 +51,12 @@ impl Class {
         match self {
             Class::Load => 0,
             Class::Deploys => 1,
-            Class::Errors => 2,
-            Class::Crashes => 3,
-            Class::Outages => 4,
-            Class::BadRecords => 5,
-            Class::Operations => 6,
+            Class::Races => 2,
+            Class::Errors => 3,
+            Class::Crashes => 4,
+            Class::Outages => 5,
+            Class::BadRecords => 6,
+            Class::Operations => 7,
         }
     }
 }
@@ -69,7 +71,9 @@ impl Action {
             | Compression
             | EmptyHeader
             | CommittedTransactions => Class::Load,
-            Terminate | Join | RollingReplacement | ScaleOutAndIn | BrokerRestart => Class::Deploys,
+            Terminate | Join | RollingReplacement | ScaleOutAndIn | BrokerRestart
+            | ElectionInBacklog | Upgrade | Rollback => Class::Deploys,
+            Race | Lag => Class::Races,
             Kill | HoldAndKill | Downtime | Pause | LongPause | BrokerCrash | DatabaseCrash => {
                 Class::Crashes
             }
@@ -81,7 +85,7 @@ impl Action {
             | KafkaSilence | SlowCall | QuietPeriod | ReplacedPrimary => Class::Outages,
             MalformedRecord | EmptyRecord | NullRecord | LargeRecord => Class::BadRecords,
             AddPartitions | ExpireOffsets | CompactedInput | AbortedTransactions
-            | RepeatedInput => Class::Operations,
+            | RepeatedInput | Retention => Class::Operations,
         }
     }
 }

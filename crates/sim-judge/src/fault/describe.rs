@@ -41,6 +41,15 @@ impl Fault {
         format!("the schema registry {state} for {seconds} s from request {first} on")
     }
 
+    fn describe_race(&self, name: &str, request: &str) -> String {
+        let limit = self.seconds.map(|seconds| format!(" for up to {seconds} s"));
+        let other = self.of_other_handler().and_then(|other| other.call_name());
+        let end = other.map_or("while other handlers ran".into(), |request| {
+            format!("until another handler came to its {request}")
+        });
+        format!("{name} was delayed before its {request}{} {end}", limit.unwrap_or_default())
+    }
+
     /// Describes the fault as something that happened to an instance or a process.
     #[expect(clippy::too_many_lines, reason = "it is a table")]
     pub fn describe(&self, name: &str) -> String {
@@ -69,6 +78,13 @@ impl Fault {
         match self.action {
             Action::SteadyInput | Action::Backlog => load::describe(self, name),
             record_actions!() => records::describe(self, name),
+            Action::Race => self.describe_race(name, &request),
+            Action::Lag => {
+                let index = self.partition.map(|index| format!("-{index}")).unwrap_or_default();
+                format!("the records of {topic}{index} reached {name} up to {seconds} s late")
+            }
+            Action::Upgrade => format!("an upgrade of {} began", self.process),
+            Action::Rollback => format!("a rollback of {} began", self.process),
             Action::RollingReplacement => format!("{name} was replaced in a rolling deploy"),
             Action::ScaleOutAndIn => format!("{name} was scaled out and in, with slow rebalances"),
             Action::BrokerRestart => format!("the brokers of {name} were restarted one by one"),

@@ -20,7 +20,7 @@ use seedlog::message::Api;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub use self::action::Action;
-pub use self::call::CallPoint;
+pub use self::call::{CallPoint, OtherHandler};
 pub use self::class::Class;
 pub use self::defect::{Defect, MAX_PADDED_BYTES};
 pub use self::describe::describe_all;
@@ -31,6 +31,7 @@ pub use self::model::{
 pub use self::parse::InvalidFault;
 pub use self::records::RecordFault;
 pub use self::state::{InputState, Written};
+use crate::call::{Operation, Protocol};
 
 /// The requests that move records or offsets, the most promising first.
 pub const DATA_APIS: [Api; 5] =
@@ -86,7 +87,7 @@ pub struct Fault {
     /// Whether no further input arrives until the application has recovered.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub last: bool,
-    /// The number of requests that a repeated error or a partial failure hits.
+    /// The number of requests that a repeated error, a partial failure or a race hits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempts: Option<u64>,
     /// How long an outage, a pause or steady input lasts, or the time between SIGTERM and SIGKILL.
@@ -115,6 +116,9 @@ pub struct Fault {
     /// The number of partitions of each input topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<i32>,
+    /// Where a race stops another handler, so that the delayed one can finish first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub other: Option<Box<OtherHandler>>,
 }
 
 /// The kind of request at which a fault fires.
@@ -147,6 +151,17 @@ impl Target {
             Target::Command => "COMMAND",
             Target::Http => "HTTP",
             Target::Tcp => "TCP",
+        }
+    }
+
+    /// Returns the kind of request that sends a call.
+    pub fn of(operation: &Operation) -> Target {
+        let has_commands = operation.product().is_some_and(|product| !product.is_relational());
+        match operation.protocol {
+            Protocol::Http => Target::Http,
+            Protocol::Tcp => Target::Tcp,
+            Protocol::Store if has_commands => Target::Command,
+            Protocol::Store => Target::SqlStatement,
         }
     }
 
@@ -225,12 +240,20 @@ impl Fault {
             inputs: None,
             record_bytes: None,
             partitions: None,
+            other: None,
         }
     }
 
     /// Returns a fault that fires as soon as its round has `after_inputs`.
     pub fn without_request(action: Action, process: &str) -> Fault {
         Fault::new(action, process, When::Before, Target::None)
+    }
+
+    /// Returns the delay of the other handler in a race.
+    pub fn of_other_handler(&self) -> Option<Fault> {
+        let OtherHandler { process, request, call } = self.other.as_deref()?;
+        let fault = Fault::new(Action::Race, process, When::Before, *request);
+        Some(Fault { call: Some(call.clone()), ..fault })
     }
 
     /// Returns how long an outage or a delay lasts.
@@ -277,4 +300,10 @@ impl Fault {
     pub fn is_optional(&self) -> bool {
         self.when == When::EarlyCommit
     }
+}
+
+/// Returns a race, or else the first fault that is not load, or else the first.
+pub fn main_fault(faults: &[Fault]) -> Option<&Fault> {
+    let race = faults.iter().find(|fault| fault.action == Action::Race);
+    race.or(faults.iter().find(|fault| fault.action.class() != Class::Load)).or(faults.first())
 }

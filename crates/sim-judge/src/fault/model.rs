@@ -74,6 +74,10 @@ pub enum Effect {
     Fail(Failure, Extent),
     Workload(Workload),
     Records(RecordFault),
+    Race,
+    Lag(Duration),
+    Upgrade,
+    Rollback,
 }
 
 /// How a request or a call fails.
@@ -149,11 +153,15 @@ impl Effect {
             | Effect::SlowResponse(_)
             | Effect::Workload(_)
             | Effect::Records(_)
+            | Effect::Race
+            | Effect::Upgrade
+            | Effect::Rollback
             | Effect::Downtime(_)
             | Effect::QuietPeriod(_)
             | Effect::Fail(_, Extent::Once) => Some(1),
             Effect::Fail(_, Extent::Attempts(count)) => Some(count),
             Effect::HoldAll
+            | Effect::Lag(_)
             | Effect::RollingReplacement
             | Effect::ScaleOutAndIn
             | Effect::HoldAndKill(_)

@@ -36,7 +36,7 @@ pub enum InvalidFault {
     Store,
     #[error("test.fault: status must be 400 to 599, and applies to http-error and outage at HTTP")]
     Status,
-    #[error("test.fault: partition must be 0 or more, and applies to Produce and Fetch")]
+    #[error("test.fault: partition must be 0 or more, and applies to Produce, Fetch and lag")]
     Partition,
     #[error("test.fault: attempts must be 1 to 10000")]
     Attempts,
@@ -44,6 +44,10 @@ pub enum InvalidFault {
     Seconds,
     #[error("test.fault: state applies only to the action kill; remove it")]
     State,
+    #[error("test.fault: other applies only to the action race; remove it")]
+    Other,
+    #[error("test.fault: lag needs a topic")]
+    Topic,
     #[error("test.fault: {key} must be {min} to {max}")]
     Range { key: &'static str, min: usize, max: usize },
 }
@@ -51,6 +55,7 @@ pub enum InvalidFault {
 impl Fault {
     pub fn parse(&self) -> Result<ParsedFault, InvalidFault> {
         self.check_values()?;
+        self.of_other_handler().map(|other| other.parse()).transpose()?;
         let trigger = self.trigger()?;
         let effect = match &trigger {
             Trigger::Inputs => self.effect_without_request()?,
@@ -81,7 +86,8 @@ impl Fault {
     }
 
     fn check_values(&self) -> Result<(), InvalidFault> {
-        let has_partitions = matches!(self.request.api(), Some(Api::Produce | Api::Fetch));
+        let has_partitions =
+            self.action == Lag || matches!(self.request.api(), Some(Api::Produce | Api::Fetch));
         let is_status_valid = match self.status {
             Some(400..600) => {
                 self.request == Target::Http
@@ -100,6 +106,10 @@ impl Fault {
             Err(InvalidFault::Seconds)
         } else if self.state.is_some() && self.action != Kill {
             Err(InvalidFault::State)
+        } else if self.other.is_some() && self.action != Race {
+            Err(InvalidFault::Other)
+        } else if self.topic.is_none() && self.action == Lag {
+            Err(InvalidFault::Topic)
         } else if self.store.as_deref().and_then(store_named).is_some()
             != (self.action == DatabaseCrash)
         {
@@ -167,6 +177,9 @@ impl Fault {
             (BrokerRestart, _) => Some(Effect::BrokerRestart),
             (DatabaseCrash, _) => Some(Effect::DatabaseCrash),
             (Join, _) => Some(Effect::Join),
+            (Lag, _) => Some(Effect::Lag(self.duration())),
+            (Upgrade, _) => Some(Effect::Upgrade),
+            (Rollback, _) => Some(Effect::Rollback),
             _ => None,
         })
     }
@@ -184,6 +197,8 @@ impl Fault {
             Pause => is_distinct.then_some(self.pause()),
             LongPause => is_distinct.then_some(Effect::LongPause),
             BrokerCrash => is_distinct.then_some(Effect::BrokerCrash),
+            Lag => (self.when == When::After && api == Api::Fetch)
+                .then_some(Effect::Lag(self.duration())),
             Join => (!is_before && api == Api::Fetch).then_some(Effect::Join),
             Hold => is_before.then_some(Effect::HoldOne),
             RollingReplacement => is_before_produce.then_some(Effect::RollingReplacement),
@@ -224,6 +239,9 @@ impl Fault {
             | BrokerRestart
             | SteadyInput
             | Backlog
+            | Race
+            | Upgrade
+            | Rollback
             | record_actions!() => None,
         }
     }
@@ -251,6 +269,7 @@ impl Fault {
             Kill => Some(Effect::Kill),
             Terminate => Some(Effect::Terminate),
             Pause => Some(self.pause()),
+            Race => is_before.then_some(Effect::Race),
             Hold => is_before.then_some(Effect::HoldOne),
             RollingReplacement => is_before.then_some(Effect::RollingReplacement),
             ScaleOutAndIn => is_before.then_some(Effect::ScaleOutAndIn),
@@ -292,6 +311,9 @@ impl Fault {
             | DelayedFailover
             | SteadyInput
             | Backlog
+            | Lag
+            | Upgrade
+            | Rollback
             | record_actions!() => None,
         }
     }

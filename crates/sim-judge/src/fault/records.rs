@@ -18,6 +18,8 @@ pub enum RecordFault {
     CompactedInput,
     AbortedTransactions,
     RepeatedInput,
+    Retention,
+    ElectionInBacklog,
 }
 
 impl RecordFault {
@@ -38,6 +40,8 @@ impl RecordFault {
             Action::CompactedInput => RecordFault::CompactedInput,
             Action::AbortedTransactions => RecordFault::AbortedTransactions,
             Action::RepeatedInput => RecordFault::RepeatedInput,
+            Action::Retention => RecordFault::Retention,
+            Action::ElectionInBacklog => RecordFault::ElectionInBacklog,
             other => unreachable!("{other:?} does not change records"),
         })
     }
@@ -56,6 +60,12 @@ pub(super) fn describe(fault: &Fault, name: &str) -> String {
     let received = match fault.action {
         Action::AddPartitions => return format!("a partition was added to the input of {name}"),
         Action::ExpireOffsets => return format!("the offsets of {name} expired while it was down"),
+        Action::Retention => {
+            return format!("retention passed the position of {name} while it was down");
+        }
+        Action::ElectionInBacklog => {
+            return format!("inputs arrived and their leaders moved while {name} was down");
+        }
         Action::LargeBatches => "inputs in large batches",
         Action::Compression => "inputs that were compressed with gzip",
         Action::EmptyHeader => "inputs with an unknown, empty header",

@@ -44,6 +44,7 @@ pub use self::system::{Check, DirectServer, WrittenFile};
 pub use self::topics::{TopicRequests, TopicTraffic, Turn};
 use crate::call::{Access, Call, Operation, TableName};
 pub use crate::event::{Event, EventKind};
+use crate::fault::Action;
 pub use crate::fields::{Field, Fields};
 use crate::history::lineage::Lineage;
 use crate::instance::Instance;
@@ -541,6 +542,22 @@ impl History {
     /// Returns the start of the round at some time. The faults of earlier rounds had ended by then.
     pub fn round_start(&self, at: Instant) -> Instant {
         self.round_starts.iter().copied().rfind(|start| *start <= at).unwrap_or(Instant::ZERO)
+    }
+
+    /// Returns whether an instance has started with the command of `upgrade`.
+    pub fn is_upgraded(&self, instance: &Instance) -> bool {
+        let earlier = self.events.iter().take_while(|event| event.instance != *instance);
+        let changes = earlier
+            .filter_map(Event::fault)
+            .filter(|fault| fault.action.changes_version() && fault.process == instance.process());
+        changes.last().is_some_and(|fault| fault.action == Action::Upgrade)
+    }
+
+    /// Returns the number of instances of a process that have started and not stopped.
+    pub fn instance_count(&self, process: &str) -> usize {
+        let events = self.events.iter().filter(|event| event.instance.process() == process);
+        let starts = events.clone().filter(|event| event.kind == EventKind::Started).count();
+        starts.saturating_sub(events.filter(|event| event.is_stop()).count())
     }
 
     pub fn is_redelivered(&self, input: usize) -> bool {

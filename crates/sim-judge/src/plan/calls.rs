@@ -62,14 +62,7 @@ impl<'a> CallGroup<'a> {
     }
 
     pub fn target(&self) -> Target {
-        let operation = &self.calls[0].operation;
-        let has_commands = operation.product().is_some_and(|product| !product.is_relational());
-        match operation.protocol {
-            Protocol::Http => Target::Http,
-            Protocol::Tcp => Target::Tcp,
-            Protocol::Store if has_commands => Target::Command,
-            Protocol::Store => Target::SqlStatement,
-        }
+        Target::of(&self.calls[0].operation)
     }
 
     /// Returns the request with which its writes take effect.

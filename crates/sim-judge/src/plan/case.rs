@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::traffic::lookup_timeout;
 use crate::baseline::Baseline;
-use crate::fault::{Action, Class, Fault};
+use crate::fault::{Action, Class, Fault, main_fault};
 
 /// The usual time for the steps of a fault that replaces instances or restarts brokers.
 const DEPLOY_TIME: Duration = Duration::from_secs(25);
@@ -55,10 +55,9 @@ impl Case {
         Case::new(faults, Position::Middle, false)
     }
 
-    /// Returns the first fault that is not load, or else the first. A planned case has one.
+    /// Returns the fault that it is about. A planned case has one.
     pub fn main_fault(&self) -> &Fault {
-        let found = self.faults.iter().find(|fault| fault.action.class() != Class::Load);
-        found.unwrap_or(&self.faults[0])
+        main_fault(&self.faults).unwrap_or(&self.faults[0])
     }
 
     pub fn class(&self) -> Class {

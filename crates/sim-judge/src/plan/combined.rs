@@ -75,6 +75,20 @@ impl Planner<'_> {
         cases
     }
 
+    /// Returns two elections. The second comes while the consumer validates its position with the
+    /// leader that the first has elected.
+    pub(super) fn second_election(&self, process: &str) -> Option<Case> {
+        let fetch = self.at_first_of(process, &[Api::Fetch], Failover)?;
+        let second = Fault {
+            when: When::Before,
+            request: Api::OffsetForLeaderEpoch.into(),
+            ..fetch.clone()
+        };
+        let first = self.at_position(Fault { when: When::Before, ..fetch }, Position::Middle);
+        let is_replicated = self.is_replicated(first.topic.as_deref()?);
+        is_replicated.then(|| Case::new(vec![first, second], Position::Middle, true))
+    }
+
     /// A topic that the application creates may have no second replica.
     pub(super) fn is_replicated(&self, topic: &str) -> bool {
         self.baseline.scope.named.contains(&Destination::Topic(topic.into()))

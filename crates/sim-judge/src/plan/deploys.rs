@@ -4,7 +4,7 @@ use seedlog::message::Api;
 
 use super::{Case, Planner, Position};
 use crate::fault::Action::{self, *};
-use crate::fault::When::Before;
+use crate::fault::When::{After, Before};
 use crate::fault::{DEPLOY_GRACE, Fault};
 
 /// An outage that outlasts a shutdown, and meets the start of the replacement.
@@ -21,6 +21,9 @@ impl Planner<'_> {
         let processes = self.processes();
         let mut cases: Vec<Case> =
             processes.iter().flat_map(|process| self.deploys_of(process)).collect();
+        for process in &self.scope.upgraded {
+            cases.splice(..0, self.upgrades(process));
+        }
         if let Some(process) = processes.first() {
             let restart = Fault::without_request(BrokerRestart, process);
             cases.extend(self.under_each_load(restart, SteadyInput));
@@ -44,6 +47,43 @@ impl Planner<'_> {
                 .extend(self.under_each_load(self.with_work(process, RollingReplacement), Backlog));
         }
         cases
+    }
+
+    /// Returns the cases that go to the next version and back: in a deploy, and with inputs that
+    /// one version has left unfinished.
+    fn upgrades(&self, process: &str) -> Vec<Case> {
+        let upgrade = Fault::without_request(Upgrade, process);
+        let rollback = Fault::without_request(Rollback, process);
+        let middle = |fault| self.at_position(fault, Position::Middle);
+        let mut deploys = self.deploys_of(process).into_iter().flat_map(|case| case.faults);
+        let rolling = deploys.find(|fault| {
+            fault.action == RollingReplacement && self.actions.contains(&fault.action)
+        });
+        let deploy = match rolling {
+            Some(rolling) => vec![rolling],
+            None => {
+                let count = self.baseline.history.instance_count(process).max(1);
+                vec![middle(with_grace(Fault::without_request(Terminate, process))); count]
+            }
+        };
+        let there_and_back = |back: &[Fault]| {
+            [std::slice::from_ref(&upgrade), &deploy, std::slice::from_ref(&rollback), back]
+                .concat()
+        };
+        let mut lists = vec![there_and_back(&deploy)];
+        let mut kills =
+            Vec::from_iter(self.at_first_of(process, &[Api::EndTxn, Api::OffsetCommit], Kill));
+        kills.extend(
+            self.at_outputs(process, Kill)
+                .into_iter()
+                .map(|kill| Fault { when: After, ..kill })
+                .take(1),
+        );
+        for kill in kills.into_iter().map(middle) {
+            lists.push(vec![upgrade.clone(), kill.clone()]);
+            lists.push(there_and_back(&[kill]));
+        }
+        lists.into_iter().map(|faults| Case::new(faults, Position::Middle, true)).collect()
     }
 
     /// Returns a fault at the main write of a process, or else one without a request.

@@ -8,6 +8,7 @@ mod deploys;
 mod load;
 mod long;
 mod order;
+mod races;
 mod records;
 mod recovery;
 mod replay;
@@ -27,6 +28,7 @@ pub use self::aim::{has_state, lets_pass, states_at_kill};
 use self::calls::{CallGroup, main_calls};
 pub use self::case::{Case, Position};
 use self::order::{Ranked, Tier};
+pub use self::races::race_at;
 pub use self::records::Obstacle;
 pub use self::recovery::Recovery;
 pub use self::replay::{at_corresponding_calls, in_transaction};
@@ -87,6 +89,10 @@ impl Plan {
         order::demote_subsumed(&mut ranked, &loaded, !planner.main_calls.is_empty());
         ranked.extend(loaded.into_iter().map(Ranked::listed));
         ranked.extend(repeated.into_iter().map(|case| Ranked::new(Tier::Loaded, 0, case)));
+        if scope.has_any(&[Class::Races]) {
+            let cases = planner.races().into_iter().chain(planner.lags(&mut plan.omitted));
+            ranked.extend(cases.map(|case| Ranked::listed(case).first_if_essential()));
+        }
         if scope.has_any(&[Class::Crashes, Class::Outages]) {
             ranked.extend(planner.store_crashes());
             ranked.extend(planner.downtimes_beyond_markers());
@@ -229,6 +235,7 @@ impl<'a> Planner<'a> {
         for process in self.processes() {
             ranked.extend(self.deploys_during_outages(process).into_iter().map(Ranked::listed));
             ranked.extend(self.delayed_failovers(process).into_iter().map(Ranked::listed));
+            ranked.extend(self.second_election(process).map(Ranked::listed));
         }
         ranked
     }

@@ -17,7 +17,8 @@ pub struct Rank {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tier {
-    EarlyCommit,
+    /// Kills at early commits, and races.
+    First,
     Essential,
     EssentialPair,
     Long,
@@ -33,7 +34,7 @@ impl Tier {
         match self {
             Tier::EssentialPair => Tier::Essential,
             Tier::Loaded => Tier::Data,
-            Tier::EarlyCommit | Tier::Essential | Tier::Long | Tier::Data | Tier::Other => self,
+            Tier::First | Tier::Essential | Tier::Long | Tier::Data | Tier::Other => self,
         }
     }
 }
@@ -58,15 +59,25 @@ impl Ranked {
         let rank = Rank { tier, is_expensive: false, position: Position::Middle, order: 0 };
         Ranked { rank, case }
     }
+
+    /// Lets an essential case run before the other classes, which may show its bug only by luck.
+    pub const fn first_if_essential(mut self) -> Ranked {
+        if self.case.is_essential {
+            self.rank.tier = Tier::First;
+        }
+        self
+    }
 }
 
-/// Returns how many of 54 public bug reports had a trigger of this class.
+/// Returns how many of 54 public bug reports had a trigger of this class. The races are those among
+/// 50 further reports.
 const fn frequency(class: Class) -> usize {
     match class {
         Class::Deploys => 15,
         Class::Load => 11,
         Class::Crashes => 10,
         Class::Errors => 6,
+        Class::Races => 6,
         Class::Outages => 5,
         Class::Operations => 4,
         Class::BadRecords => 3,

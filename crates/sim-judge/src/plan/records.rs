@@ -1,4 +1,4 @@
-//! Derives the cases of the classes `bad-records` and `operations`.
+//! Derives the cases that change the records of the input, or its topics and offsets.
 
 use super::{Case, Planner, Position};
 use crate::baseline::Baseline;
@@ -6,7 +6,7 @@ use crate::fault::Action::{self, *};
 use crate::fault::{Defect, Effect, Fault, RecordFault};
 
 /// Each has an essential case. The most frequent come first.
-const ACTIONS: [Action; 9] = [
+const ACTIONS: [Action; 11] = [
     MalformedRecord,
     NullRecord,
     LargeRecord,
@@ -16,6 +16,8 @@ const ACTIONS: [Action; 9] = [
     RepeatedInput,
     AddPartitions,
     ExpireOffsets,
+    Retention,
+    ElectionInBacklog,
 ];
 /// These also meet a restart, after which an instance begins next to a bad record or in a gap.
 const BEFORE_RESTART: [Action; 3] = [MalformedRecord, CompactedInput, AbortedTransactions];
@@ -37,6 +39,8 @@ pub enum Obstacle {
     RealClock,
     #[error("it would change what the steps of an entity mean")]
     Steps,
+    #[error("the outputs may still depend on the deleted inputs")]
+    OldInputs,
 }
 
 impl Obstacle {
@@ -74,7 +78,11 @@ impl Obstacle {
             RecordFault::ExpireOffsets => {
                 baseline.stable_groups.is_empty().then_some(Obstacle::NoOffsets)
             }
-            RecordFault::LargeBatches
+            RecordFault::Retention => {
+                (baseline.buffers || history.is_fixed).then_some(Obstacle::OldInputs)
+            }
+            RecordFault::ElectionInBacklog
+            | RecordFault::LargeBatches
             | RecordFault::Compression
             | RecordFault::EmptyHeader
             | RecordFault::CommittedTransactions
@@ -95,7 +103,10 @@ impl Planner<'_> {
             let Some(fault) = self.at_receiver(action) else { continue };
             let fault = Fault { after_inputs: self.pace.burst, ..fault };
             if let Some(obstacle) = self.obstacle(&fault) {
-                omitted.push(format!("{}, because {obstacle}", action.name()));
+                // The plan already says if no input is in a topic.
+                if action != ElectionInBacklog {
+                    omitted.push(format!("{}, because {obstacle}", action.name()));
+                }
                 continue;
             }
             if BEFORE_RESTART.contains(&action)

@@ -93,7 +93,7 @@ impl Planner<'_> {
             // These have a few cases of their own.
             (
                 LongOutage | KafkaOutage | Silence | KafkaSilence | Downtime | QuietPeriod
-                | DelayedFailover | RollingReplacement | ScaleOutAndIn,
+                | DelayedFailover | RollingReplacement | ScaleOutAndIn | Lag,
                 _,
             ) => false,
             (_, api) if is_middle && LOOKUP_APIS.contains(&api) => {
@@ -239,7 +239,7 @@ impl Planner<'_> {
         }
         let can_commit_early = self.can_commit_early(&kind.process);
         let delay = |action| self.at_position(fault_at(kind, action, Before), Position::Middle);
-        let mut delays = vec![(Tier::EarlyCommit, delay(HoldAll))];
+        let mut delays = vec![(Tier::First, delay(HoldAll))];
         for partition in self.one_partition_per_leader(kind) {
             let fault = Fault { partition: Some(partition), ..delay(SlowBroker) };
             delays.push((Tier::EssentialPair, fault));
@@ -254,7 +254,7 @@ impl Planner<'_> {
             && !only_confirms
             && history.has_tokens(kind.topic.as_deref().unwrap_or_default())
         {
-            all.push((Tier::EarlyCommit, vec![early_kill(&kind.process)]));
+            all.push((Tier::First, vec![early_kill(&kind.process)]));
         }
         for (tier, fault) in delays {
             if can_commit_early {

@@ -31,6 +31,8 @@ pub struct Scope {
     /// Whether the cluster keeps acknowledged records when a broker crashes.
     pub is_replicated: bool,
     pub has_fixed_port: bool,
+    /// The processes that have a second version.
+    pub upgraded: Vec<String>,
     pub classes: Vec<Class>,
     pub skipped: Vec<Action>,
     /// The faults that the cluster rules out. The caller reports them.

@@ -4,9 +4,8 @@ use bytes::Bytes;
 use seedlog::record::{BatchHeader, Builder, Compression, HEADER_BYTES, repack};
 use seedlog::time::Timestamp;
 use seedlog_recording::CODECS;
-use seedlog_sim_live::SUPERSEDED_KEY;
 
-use crate::inputs::{BatchFormat, Input, RecordKind};
+use crate::inputs::{BatchFormat, Input};
 
 const USUAL_BATCH_BYTES: usize = 200_000;
 /// The most bytes that a record takes besides its key, value and headers.
@@ -41,15 +40,7 @@ fn split(records: Vec<Input>, limit: usize) -> Vec<Vec<Input>> {
 /// batch and an empty one. The last batch stays whole, because Kafka never compacts a log's end.
 fn with_superseded(mut records: Vec<Input>) -> Vec<Vec<Input>> {
     let Some(last) = records.pop() else { return Vec::new() };
-    let superseded = Input {
-        number: None,
-        kind: RecordKind::Superseded,
-        key: Some(SUPERSEDED_KEY.into()),
-        value: Some(Vec::new()),
-        headers: Vec::new(),
-        ..last.clone()
-    };
-    let gap = vec![superseded; 2];
+    let gap = vec![last.superseded(); 2];
     let mut first = gap.clone();
     for record in records {
         first.push(record);

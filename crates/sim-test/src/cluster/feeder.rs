@@ -18,10 +18,11 @@ use crate::history::{Partition, Reader};
 
 /// An ApiVersions response. These versions name their topics, and precede KIP-890.
 const VERSIONS: &[u8] = &[
-    0, 0, 0, 0, 0, 0, 0, 0, 0, 6, // The header, and the number of APIs
+    0, 0, 0, 0, 0, 0, 0, 0, 0, 7, // The header, and the number of APIs
     0, 0, 0, 0, 0, 11, // Produce
     0, 8, 0, 0, 0, 9, // OffsetCommit
     0, 10, 0, 0, 0, 4, // FindCoordinator
+    0, 21, 0, 0, 0, 2, // DeleteRecords
     0, 22, 0, 0, 0, 4, // InitProducerId
     0, 24, 0, 0, 0, 3, // AddPartitionsToTxn
     0, 26, 0, 0, 0, 3, // EndTxn

@@ -17,7 +17,7 @@ use std::time::Duration;
 use seedlog::time::Instant;
 use seedlog_sim_live::Control;
 
-use crate::history::{History, Name};
+use crate::history::{History, Name, Partition};
 use crate::inputs::Input;
 use crate::instance::Instance;
 pub use committed::{CommittedRecord, CommittedRecords};
@@ -62,6 +62,9 @@ pub trait Cluster {
 
     /// Begins to write records, each exactly once.
     fn write(&mut self, records: &[Input]);
+
+    /// Begins to delete the records that some partitions have. That counts as writing.
+    fn delete_records(&mut self, _partitions: Vec<Partition>) {}
 
     fn is_writing(&self) -> bool;
 

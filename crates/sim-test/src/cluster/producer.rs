@@ -6,6 +6,7 @@ use std::time::Duration;
 use seedlog::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName, TopicRef};
 use seedlog::message::commit::{CommittedPartition, Committer, OffsetCommitRequest};
 use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::message::offsets::{DeleteRecordsPartition, DeleteRecordsRequest};
 use seedlog::message::produce::{Acks, InitProducerIdRequest, ProducePartition, ProduceRequest};
 use seedlog::message::transaction::{
     AddPartitionsToTxnRequest, AddedTransaction, EndTxnRequest, TransactionVersion,
@@ -58,6 +59,17 @@ pub fn commit_at_start(
         Committer { group: group.clone(), member: "".into(), instance: None, generation: -1 };
     let request = OffsetCommitRequest { committer, partitions: partitions.collect() };
     (!request.partitions.is_empty()).then_some(Request::OffsetCommit(request))
+}
+
+/// Returns the call that deletes every record of a partition.
+pub fn delete_all(partition: Partition) -> Call {
+    let partitions = vec![DeleteRecordsPartition {
+        topic: TopicRef::Name(partition.topic.clone()),
+        partition: partition.index,
+        before: Offset::NONE,
+    }];
+    let request = Request::DeleteRecords(DeleteRecordsRequest { timeout: TIMEOUT, partitions });
+    Call { to: Recipient::Leader(partition), request }
 }
 
 /// What a record of the test is.

@@ -19,7 +19,7 @@ use seedlog_sim_live::{Control, Observed, Output, Stage, checkers};
 use super::error::ClusterError;
 use super::feeder::{Feeder, RETRY_DELAY};
 use super::log::{LogBatch, LogReader, LogUpdate};
-use super::producer::CLIENT;
+use super::producer::{CLIENT, delete_all};
 use super::recorder::{Recorder, add_software};
 use super::status::{Lookups, record_lookup};
 use super::{Cluster, ClusterStatus, CommittedRecords, Firing, OpenTransaction};
@@ -192,6 +192,10 @@ impl Cluster for SimulatedCluster<'_> {
         self.driver.session.emulates_compaction |=
             records.iter().any(|record| record.format.is_compacted);
         self.recorder.producer.write(records);
+    }
+
+    fn delete_records(&mut self, partitions: Vec<Partition>) {
+        partitions.into_iter().for_each(|partition| self.feeder.add(delete_all(partition)));
     }
 
     fn is_writing(&self) -> bool {

@@ -39,7 +39,7 @@ pub use self::commits::{ApiCall, CommitGate, Waiting};
 pub use self::fields::of_response as response_fields;
 use self::order::Order;
 use self::request::Classifier;
-pub use self::rules::ProxyAction;
+pub use self::rules::{ProxyAction, rule_for_other_handler};
 pub use self::safety::Unsafe;
 use self::same_user::SameUser;
 use self::session::Endpoint;

@@ -54,6 +54,13 @@ struct Rule {
     passed: u64,
     /// What becomes of the held messages, once the rule has ended.
     on_release: Option<ProxyAction>,
+    /// It applies only while the rule with this name holds a message.
+    follows: Option<String>,
+}
+
+/// Returns the name of the rule that delays the second handler of a race.
+pub fn rule_for_other_handler(name: &str) -> String {
+    format!("{name}-other")
 }
 
 /// A poll that finds nothing, or a duplicate that is ignored, would waste a fault.
@@ -113,9 +120,15 @@ pub struct Rules {
 
 impl Rules {
     pub fn add(&self, name: &str, fault: &Fault) {
-        let fault = fault.parse().expect("the faults of a trial are valid");
-        let rule = Rule { fault, hits: 0, passed: 0, on_release: None };
-        lock(&self.rules).insert(name.into(), rule);
+        let rule = |fault: &Fault, follows| {
+            let fault = fault.parse().expect("the faults of a trial are valid");
+            Rule { fault, hits: 0, passed: 0, on_release: None, follows }
+        };
+        let mut rules = lock(&self.rules);
+        rules.insert(name.into(), rule(fault, None));
+        if let Some(other) = fault.of_other_handler() {
+            rules.insert(rule_for_other_handler(name), rule(&other, Some(name.into())));
+        }
     }
 
     /// Ends one rule or all, and returns whether there was any.
@@ -162,14 +175,16 @@ impl Rules {
     /// Applies the first matching rule, and blocks while that holds the message.
     pub fn apply(&self, message: &Message<'_>) -> ProxyAction {
         let mut rules = lock(&self.rules);
-        let Some((name, rule)) = rules.iter_mut().find(|(_, rule)| rule.matches(message)) else {
-            return ProxyAction::Deliver;
-        };
+        let is_holding = |name: &String| rules[name].hits > 0 && rules[name].on_release.is_none();
+        let found = (rules.iter()).find(|(_, rule)| {
+            rule.follows.as_ref().is_none_or(is_holding) && rule.matches(message)
+        });
+        let Some(name) = found.map(|(name, _)| name.clone()) else { return ProxyAction::Deliver };
+        let rule = rules.get_mut(&name).expect("the rule was just found");
         if rule.passed < rule.fault.after_calls {
             rule.passed += 1;
             return ProxyAction::Deliver;
         }
-        let name = name.clone();
         rule.hits += 1;
         if rule.hits == 1 {
             let instance = message.instance.clone();

@@ -15,7 +15,7 @@ use super::codec::Codecs;
 use super::error::InputError;
 use super::pattern::{Builder, Pattern};
 use super::steps::StepLoader;
-use super::template::{Template, Values, unknown_placeholder};
+use super::template::{KEYS, Template, Values, unknown_placeholder};
 use super::tokens::{Finder, MAX_TOKENS};
 use super::{DAY, Input, Inputs, JUMP, MAX_COUNT, MAX_SIZE, Stream, TopicLimits, source, to_i64};
 use crate::claim::Kind;
@@ -81,6 +81,8 @@ fn key_positions(stream: &Stream, count: usize) -> Vec<i32> {
         let values = Values { number: index, index, ..Values::default() };
         let next = of_key.len();
         let turn = match &stream.pattern(&values).key {
+            // As with a hash, the records with the same `{key}` then go to several partitions.
+            Some(key) if key.has_token() => index + index / KEYS,
             Some(key) => *of_key.entry(key.render(&values)).or_insert(next),
             None => index,
         };

@@ -32,7 +32,7 @@ pub enum RecordKind {
     Repeated(usize),
     /// A bad record that is derived from the input with this number, without its token.
     Bad(usize),
-    /// Compaction removes it before a consumer can read it.
+    /// Compaction or retention removes it before a consumer can read it.
     Superseded,
 }
 
@@ -55,6 +55,18 @@ pub struct TopicLimits {
 }
 
 impl Input {
+    /// Returns a record for the same partition that no consumer gets to read.
+    pub fn superseded(&self) -> Input {
+        Input {
+            number: None,
+            kind: RecordKind::Superseded,
+            key: Some(seedlog_sim_live::SUPERSEDED_KEY.into()),
+            value: Some(Vec::new()),
+            headers: Vec::new(),
+            ..self.clone()
+        }
+    }
+
     /// Returns the most bytes that its key, its value and its headers take.
     pub fn size(&self) -> usize {
         let values = self.headers.iter().flat_map(|header| &header.value);

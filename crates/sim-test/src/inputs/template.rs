@@ -12,7 +12,7 @@ use super::to_i64;
 use super::tokens::{token_number, uuid};
 
 /// `{key}` has this many values.
-const KEYS: usize = 8;
+pub const KEYS: usize = 8;
 const MAX_PLACEHOLDER: usize = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, VariantNames)]

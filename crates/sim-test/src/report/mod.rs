@@ -6,6 +6,7 @@ mod clock;
 mod invariants;
 mod network;
 mod page;
+mod race;
 mod rows;
 mod settings;
 mod shards;
@@ -37,7 +38,7 @@ use crate::verdict::{Violation, proposed_one_of};
 pub use classes::ClassTable;
 pub use invariants::{unknown_topics, unsatisfied_invariants};
 pub use rows::{
-    describe_baseline, describe_requests, describe_rounds, main_fault, undecided_by_coverage,
+    describe_baseline, describe_requests, describe_rounds, undecided_by_coverage,
     undecided_by_judgment,
 };
 pub use settings::Settings;
@@ -190,10 +191,12 @@ impl Outcome {
             let _ = write!(summary, "; {without_result} stalled or missed the fault");
         }
         let verdict = if reproduced > 0 { Verdict::Violated } else { Verdict::Undecided };
+        // A race that needed no fault gets one, so that its replay does not depend on luck.
+        let race = diagnosis.interleaving.as_ref().filter(|_| faults.is_empty());
         let mut outcome = Outcome::plain(test, verdict, summary + ")").with_trial(
             test,
             trial,
-            faults,
+            race.map_or(faults, |race| std::slice::from_ref(&race.fault)),
             timeline.clone(),
         );
         let library = library.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
@@ -207,6 +210,7 @@ impl Outcome {
         if let Violation::Invariant(index) = violation {
             outcome.invariant = test.invariants.get(*index).cloned();
         }
+        outcome.rows.extend(diagnosis.interleaving.iter().flat_map(race::rows));
         outcome.rows.push(("cause", diagnosis.explanation.clone()));
         outcome.rows.extend(diagnosis.culprit.map(|culprit| {
             let text = match culprit {
@@ -532,7 +536,11 @@ fn judged_claims(test: &Settings, results: &Results) -> String {
 
 fn rows_text(rows: &[Row]) -> String {
     let width = rows.iter().map(|(label, _)| label.len() + 1).fold(MIN_LABEL_WIDTH, usize::max);
-    rows.iter().map(|(label, text)| format!("{:<width$} {text}\n", format!("{label}:"))).collect()
+    let lines = rows.iter().map(|(label, text)| {
+        let colon = if label.is_empty() { "" } else { ":" };
+        format!("{:<width$} {text}\n", format!("{label}{colon}"))
+    });
+    lines.collect()
 }
 
 fn object(value: Value) -> Map<String, Value> {

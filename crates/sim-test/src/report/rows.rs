@@ -12,7 +12,7 @@ use crate::baseline::Baseline;
 use crate::call::TableName;
 use crate::claim::Kind;
 use crate::coverage::{Coverage, DeadEnd, Entry, Example, Share, Status, TrialDoubt, round_at};
-use crate::fault::{Class, Fault, Target, describe_all};
+use crate::fault::{Fault, Target, describe_all, main_fault};
 use crate::history::{Destination, describe_duration};
 use crate::model::Role;
 use crate::plan::Case;
@@ -25,11 +25,6 @@ use crate::verdict::Reason;
 const MAX_FIELDS: usize = 12;
 /// A recovery of this length gets its own row. The usual session timeouts are shorter.
 const SLOW_RECOVERY: Duration = Duration::from_mins(2);
-
-/// Returns the first fault that is not load, or else the first.
-pub fn main_fault(faults: &[Fault]) -> Option<&Fault> {
-    faults.iter().find(|fault| fault.action.class() != Class::Load).or(faults.first())
-}
 
 /// Describes what the application does without faults.
 pub fn describe_baseline(baseline: &Baseline) -> String {

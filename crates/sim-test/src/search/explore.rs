@@ -16,9 +16,9 @@ use crate::claim::Kind;
 use crate::clock;
 use crate::coverage::{Coverage, Extent, Status};
 use crate::diagnosis::{Cause, Diagnosis};
-use crate::fault::{Action, Fault};
+use crate::fault::{Action, Fault, main_fault};
 use crate::plan::{Case, SLOW_START};
-use crate::report::{describe_requests, describe_rounds, main_fault, number};
+use crate::report::{describe_requests, describe_rounds, number};
 use crate::trial::{Context, Finished, Job, Miss, Schedule, State, run_with_faults};
 use crate::verdict::{Violation, judge};
 

@@ -92,7 +92,7 @@ impl Skipped {
 
 impl Search<'_> {
     /// Returns whether `--faults` and `--skip` ask for an action.
-    fn is_chosen(&self, action: Action) -> bool {
+    pub(super) fn is_chosen(&self, action: Action) -> bool {
         self.context.test.classes.contains(&action.class())
             && !self.skipped.actions.iter().any(|skipped| action.is_skipped_by(*skipped))
     }
@@ -141,6 +141,9 @@ impl Search<'_> {
         Scope {
             is_replicated: test.is_replicated,
             has_fixed_port: test.spec.port.is_some(),
+            upgraded: (test.processes.iter().map(|process| process.name.clone()))
+                .filter(|name| test.upgrade_of(name).is_some())
+                .collect(),
             classes: test.classes.clone(),
             skipped: self.skipped.actions.clone(),
             impossible: self.impossible_actions(),

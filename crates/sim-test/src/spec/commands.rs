@@ -8,8 +8,8 @@ use seedlog_sim_run::run::shell_word;
 use serde::Serialize;
 
 use super::error::SpecError;
-use super::steps::StepTable;
 use super::stores::placeholders;
+use super::upgrade::Upgrade;
 use super::{Process, SearchOptions, Spec, Test, dotenv, is_url};
 use crate::claim::Kind;
 use crate::clock::Schedule;
@@ -34,7 +34,7 @@ struct Command<'a> {
 /// Returns the commands of a test. `directory` is the working directory of the application.
 fn commands<'a>(
     spec: &'a mut Spec,
-    steps: &'a mut [StepTable],
+    options: &'a mut SearchOptions,
     directory: &Path,
 ) -> Vec<Command<'a>> {
     let mut all = Vec::new();
@@ -51,6 +51,9 @@ fn commands<'a>(
     }
     let after_commands = 1 + environments.len();
     environments.push(environment("env".into(), &mut spec.env));
+    for command in options.upgrade.iter_mut().flat_map(Upgrade::commands_mut) {
+        add("upgrade", Syntax::of_command(command, directory), command);
+    }
     add("reset", Syntax::Script, spec.reset.as_mut_slice());
     add("check", Syntax::Script, spec.check.as_mut_slice());
     add("input-command", Syntax::Script, spec.input_command.as_mut_slice());
@@ -72,7 +75,7 @@ fn commands<'a>(
         );
         add(&format!("header of {topic}"), Syntax::Arguments, &mut format.header);
     }
-    for (number, step) in (1..).zip(steps) {
+    for (number, step) in (1..).zip(&mut options.step) {
         add(&format!("command of step {number}"), Syntax::Script, step.command.as_mut_slice());
         add(&format!("sql of step {number}"), Syntax::Record, step.sql.as_mut_slice());
         add(&format!("request of step {number}"), Syntax::Arguments, step.request.as_mut_slice());
@@ -94,7 +97,7 @@ pub fn find_secrets(
 ) -> Result<Secrets, SpecError> {
     let scanner = Scanner::new(placeholders(spec, options));
     let mut values = Vec::new();
-    for command in commands(&mut spec.clone(), &mut options.step.clone(), directory) {
+    for command in commands(&mut spec.clone(), &mut options.clone(), directory) {
         let found = scanner.find(command.words, command.syntax);
         values.extend(found.into_iter().map(|found| found.secret));
         for name in secrets::variables(command.words) {
@@ -208,11 +211,9 @@ impl Test {
     pub fn commands(&self) -> Vec<String> {
         let scanner = Scanner::new(placeholders(&self.spec, &self.options));
         let mut lines = Vec::new();
-        for command in commands(
-            &mut self.spec.clone(),
-            &mut self.options.step.clone(),
-            &self.application_directory,
-        ) {
+        for command in
+            commands(&mut self.spec.clone(), &mut self.options.clone(), &self.application_directory)
+        {
             let mut words = scanner.hide(command.words, command.syntax);
             if command.syntax == Syntax::Record {
                 continue;
@@ -315,11 +316,11 @@ impl Redact for ReplayTable<'_> {
     /// Replaces secrets with references to variables, so that the file still works.
     fn hide(&mut self, _: &Secrets) {
         let mut scanner = Scanner::new(placeholders(&self.spec, &self.options));
-        let mut commands = commands(&mut self.spec, &mut self.options.step, self.directory);
         // The scanner recognizes a secret by the name before it.
         let password = self.options.scram_password.as_ref();
         let mut password = password.map(|given| format!("{PASSWORD_PREFIX}{given}"));
         let words = password.as_mut_slice();
+        let mut commands = commands(&mut self.spec, &mut self.options, self.directory);
         commands.push(Command {
             label: "scram-password".into(),
             words,

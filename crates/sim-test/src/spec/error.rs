@@ -61,6 +61,12 @@ pub enum SpecError {
     Instances { count: u32 },
     #[error("port: a fixed port allows only one process with one instance")]
     SharedPort,
+    #[error(
+        "upgrade: with several processes, put it in the [[test.process]] table of each one that changes"
+    )]
+    UpgradeProcess,
+    #[error("upgrade: the command is empty; give the command that starts the next version")]
+    EmptyUpgrade,
     #[error("topic {given:?}: write it like orders:6")]
     TopicSyntax { given: String },
     #[error("{file}: topics: {name} is missing; add it to the list")]

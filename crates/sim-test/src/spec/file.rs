@@ -1,18 +1,21 @@
 //! Reads the `[test]` table of a scenario, and separates it from the rest.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
 use serde::Deserialize;
 use toml::Spanned;
-use toml::de::{DeTable, DeValue, Deserializer, Error};
+use toml::de::{DeTable, DeValue, Deserializer, Error, ValueDeserializer};
 
 use super::error::SpecError;
+use super::upgrade::{Upgrade, Words};
 use super::{SearchOptions, Spec};
 use crate::claim::Kind;
 
 /// The keys of `[test]` that belong to [`SearchOptions`].
-const OPTION_KEYS: [&str; 23] = [
+const OPTION_KEYS: [&str; 24] = [
+    "upgrade",
     "one-of",
     "step",
     "invariant",
@@ -81,6 +84,23 @@ fn take_claim(path: &Path, scenario: &mut String, kind: Kind) -> Result<Option<u
     Ok(Some(bound))
 }
 
+/// Removes `upgrade` from the tables of the processes, and returns the commands by their names.
+fn take_upgrades(test: &mut DeTable<'_>) -> Result<BTreeMap<String, Words>, Error> {
+    let mut upgrades = BTreeMap::new();
+    let Some(DeValue::Array(processes)) = test.get_mut("process").map(Spanned::get_mut) else {
+        return Ok(upgrades);
+    };
+    for process in processes.iter_mut() {
+        if let DeValue::Table(table) = process.get_mut()
+            && let Some(command) = table.remove("upgrade")
+            && let Some(name) = table.get("name").and_then(|name| name.get_ref().as_str())
+        {
+            upgrades.insert(name.into(), Words::deserialize(ValueDeserializer::from(command))?);
+        }
+    }
+    Ok(upgrades)
+}
+
 pub fn parse(path: &Path, text: &str) -> Result<File, SpecError> {
     let describe = |error: Error| describe_error(path, text, &error);
     let mut root = DeTable::parse(text).map_err(describe)?;
@@ -110,6 +130,13 @@ pub fn parse(path: &Path, text: &str) -> Result<File, SpecError> {
     if let Some(DeValue::Table(test)) = root.get_mut().get_mut("test").map(Spanned::get_mut) {
         for key in OPTION_KEYS {
             test.remove(key);
+        }
+        let upgrades = take_upgrades(test).map_err(describe)?;
+        if !upgrades.is_empty() {
+            if options.upgrade.is_some() {
+                return Err(SpecError::UpgradeProcess);
+            }
+            options.upgrade = Some(Upgrade::ByProcess(upgrades));
         }
     }
     let spec = Root::deserialize(Deserializer::from(root)).map_err(describe)?.test;

@@ -20,6 +20,7 @@ mod stores;
 #[cfg(test)]
 pub(crate) mod tests;
 mod topics;
+mod upgrade;
 mod waivers;
 
 use std::collections::BTreeSet;
@@ -154,17 +155,6 @@ pub struct Test {
     pub(crate) repeats_loss: bool,
     /// Whether the cluster keeps acknowledged records when a broker crashes.
     pub is_replicated: bool,
-}
-
-impl Test {
-    /// Returns a hash of everything that decides the plan and the verdict.
-    pub(crate) fn digest(&self) -> u64 {
-        let spec =
-            Spec { budget: None, jobs: None, port: None, directory: None, ..self.spec.clone() };
-        let options = SearchOptions { keep_going: false, reruns: None, ..self.options.clone() };
-        let all = serde_json::json!([env!("CARGO_PKG_VERSION"), self.scenario, spec, options]);
-        std::hash::BuildHasher::hash_one(&rustc_hash::FxBuildHasher, self.redact(&all.to_string()))
-    }
 }
 
 /// Leaves out the options, which may have secrets.
@@ -374,6 +364,7 @@ impl Test {
         // In a private network, every port leads to the cluster.
         spec.port.take_if(|_| options.isolate);
         let processes = spec.processes()?;
+        options.upgrade.iter().try_for_each(|upgrade| upgrade.check(&processes))?;
         let claimed = claims::options(&spec)?;
         stores::check(&spec, &options)?;
         let directory = spec.directory.clone().unwrap_or_else(|| ".".into());
@@ -381,7 +372,10 @@ impl Test {
         environment::check_variables(&spec, &options, &file_variables)?;
         // The faults of a replay file also apply to another command.
         if let [only] = &processes[..] {
-            spec.fault.iter_mut().flatten().for_each(|fault| fault.process.clone_from(&only.name));
+            for fault in spec.fault.iter_mut().flatten() {
+                fault.process.clone_from(&only.name);
+                fault.other.iter_mut().for_each(|other| other.process.clone_from(&only.name));
+            }
         }
         setup.overrides = [claimed.overrides, spec.set.clone()].concat();
         let transport = steps::transport(&spec, &options.step)?;
@@ -441,6 +435,15 @@ impl Test {
         test.add_file_secrets();
         test.add_passwords()?;
         Ok(test)
+    }
+
+    /// Returns a hash of everything that decides the plan and the verdict.
+    pub(crate) fn digest(&self) -> u64 {
+        let spec =
+            Spec { budget: None, jobs: None, port: None, directory: None, ..self.spec.clone() };
+        let options = SearchOptions { keep_going: false, reruns: None, ..self.options.clone() };
+        let all = serde_json::json!([env!("CARGO_PKG_VERSION"), self.scenario, spec, options]);
+        std::hash::BuildHasher::hash_one(&rustc_hash::FxBuildHasher, self.redact(&all.to_string()))
     }
 
     /// Returns whether no option says where the inputs go.

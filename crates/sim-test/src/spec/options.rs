@@ -9,20 +9,22 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::invariants::InvariantTable;
 use super::steps::StepTable;
+use super::upgrade::Upgrade;
 use super::{Format, Framing, Route, StoreOption};
 use crate::clock::ClockKind;
 use crate::fault::Fault;
 
 const FAULTS_HELP: &str = "\
-The classes of faults to test, such as `load,deploys`, or `all` [default: the first five]
+The classes of faults to test, such as `load,deploys`, or `all` [default: the first six]
 
 load         steady input, backlogs, large and compressed batches
 deploys      SIGTERM, rolling replacement, scaling, broker restarts
+races        handlers that interleave, topics that lag
 crashes      killed and paused instances, crashed brokers
 errors       error responses, lost and delayed requests, failovers
 outages      Kafka, a database or an API is down for up to minutes
 bad-records  malformed, empty, null and very large records
-operations   added partitions, expired offsets, unusual producers";
+operations   added partitions, expired offsets, retention, unusual producers";
 
 #[derive(Args, Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
@@ -223,6 +225,10 @@ pub struct SearchOptions {
     #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub isolate: bool,
+    /// The command that starts the next version of the application. Deploys then also go to that
+    /// version and back.
+    #[arg(long, value_name = "COMMAND", help_heading = "Search")]
+    pub(crate) upgrade: Option<Upgrade>,
     /// Where an address leads under --isolate, such as `db:5433=postgres`: to `kafka`, `registry`,
     /// a database, a name of --http or --tcp, or a process. With `ignore`, connections are refused
     /// and are not outputs. Can be repeated.
@@ -260,8 +266,8 @@ pub struct SearchOptions {
     #[arg(long, value_name = "ROUTE[=BODY]", help_heading = "Databases and APIs")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub http_failure: Vec<String>,
-    /// The classes of faults to test: load, deploys, crashes, errors, outages, bad-records,
-    /// operations or all [default: the first five].
+    /// The classes of faults to test: load, deploys, races, crashes, errors, outages, bad-records,
+    /// operations or all [default: the first six].
     #[arg(long, value_name = "CLASS", value_delimiter = ',', long_help = FAULTS_HELP)]
     #[arg(help_heading = "Search")]
     #[serde(deserialize_with = "one_or_many", skip_serializing)]
@@ -333,6 +339,7 @@ impl SearchOptions {
     pub(super) fn add(&mut self, file: SearchOptions) {
         let SearchOptions {
             isolate,
+            upgrade,
             hosts,
             scram_password,
             password_file,
@@ -367,6 +374,7 @@ impl SearchOptions {
         }
         self.password_file.extend(password_file);
         self.isolate |= isolate;
+        self.upgrade = self.upgrade.take().or(upgrade);
         self.hosts.extend(hosts);
         self.scram_password = self.scram_password.take().or(scram_password);
         self.mysql = StoreOption::over(self.mysql.take(), mysql);

@@ -3,6 +3,7 @@
 mod control;
 mod first;
 mod load;
+mod race;
 mod replay;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -146,6 +147,10 @@ impl Attempt {
         self.reruns.count > 0 && self.reruns.reproduced == self.reruns.count
     }
 
+    fn always_has_cause(&self, cause: Cause) -> bool {
+        self.is_reliable() && self.failures.iter().all(|failure| failure.diagnosis.cause == cause)
+    }
+
     /// Returns the attempt with more failures, or else this one.
     fn or_better(self, other: Attempt) -> Attempt {
         if other.reruns.reproduced > self.reruns.reproduced { other } else { self }
@@ -280,9 +285,7 @@ impl Search<'_> {
     ) -> Result<Attempt, SearchError> {
         let rerun = |search: &Search<'_>| {
             let trials = search.repeat(baseline, faults, self.reruns(), activity)?;
-            let attempt = self.evaluate(baseline, faults, &trials, suspect.diagnosis.violation);
-            self.note_attempt(baseline, suspect, &attempt);
-            Ok(attempt)
+            Ok(self.evaluate_for(baseline, faults, &trials, suspect))
         };
         if !self.context.clock.is_simulated() {
             return rerun(self);
@@ -309,9 +312,20 @@ impl Search<'_> {
         let trials = self.with_schedule(suspect.example.trial.history.schedule, |search| {
             search.repeat(baseline, faults, 1, activity)
         })?;
-        let attempt = self.evaluate(baseline, faults, &trials, suspect.diagnosis.violation);
+        Ok(self.evaluate_for(baseline, faults, &trials, suspect))
+    }
+
+    /// Evaluates the reruns of a suspect, and announces its first reproduction.
+    fn evaluate_for(
+        &self,
+        baseline: &Baseline,
+        faults: &[Fault],
+        trials: &[Finished],
+        suspect: &Suspect,
+    ) -> Attempt {
+        let attempt = self.evaluate(baseline, faults, trials, suspect.diagnosis.violation);
         self.note_attempt(baseline, suspect, &attempt);
-        Ok(attempt)
+        attempt
     }
 
     /// Returns the reruns of the first simpler faults that show the same violation.
@@ -378,7 +392,7 @@ impl Search<'_> {
         let mut candidates = vec![*round..=*round, round.saturating_sub(1)..=last, 0..=last];
         candidates.dedup();
         let limited = self.limited_to(time_limit(self.context.clock, &trial.faults_in(0..=last)));
-        let mut best: Option<Attempt> = None;
+        let mut best = self.attempt_as_race(baseline, &suspect)?;
         for rounds in candidates {
             if best.as_ref().is_none_or(|attempt| attempt.failures.is_empty()) {
                 let faults = trial.faults_in(rounds);
@@ -434,13 +448,7 @@ impl Search<'_> {
         let [fault @ Fault { after_inputs: 2.., .. }] = &best.faults[..] else { return Ok(best) };
         let earliest = [Fault { after_inputs: 1, last: true, ..fault.clone() }];
         let suspect = &best.failures[0];
-        let is_same = |attempt: &Attempt| {
-            attempt.is_reliable()
-                && attempt
-                    .failures
-                    .iter()
-                    .all(|failure| failure.diagnosis.cause == suspect.diagnosis.cause)
-        };
+        let is_same = |attempt: &Attempt| attempt.always_has_cause(suspect.diagnosis.cause);
         if earliest[0].parse().is_err()
             || !is_same(&self.attempt_once(baseline, &earliest, suspect, REDUCING)?)
         {
@@ -530,9 +538,19 @@ fn with_overdue_commit(baseline: &Baseline, faults: &[Fault]) -> Option<Vec<Faul
 fn simplifications(baseline: &Baseline, faults: &[Fault], cause: Cause) -> Vec<Vec<Fault>> {
     let is_unknown = cause == Cause::Unknown;
     match faults {
+        // Without its delay, a race repeats only by luck.
+        [Fault { action: Action::Join, .. }, race @ Fault { action: Action::Race, .. }] => {
+            vec![vec![race.clone()]]
+        }
+        _ if faults.iter().any(|fault| fault.action == Action::Race) => Vec::new(),
+        [Fault { action: Action::Upgrade, .. }, .., last] => {
+            let mut lists = vec![vec![last.clone()]];
+            lists.extend((faults.len() > 2).then(|| faults[..2].to_vec()));
+            lists
+        }
         // Several instances may race without any fault.
         [first, ..]
-            if matches!(cause, Cause::LostUpdate | Cause::CheckThenAct)
+            if matches!(cause, Cause::LostUpdate | Cause::CheckThenAct | Cause::WriteSkew)
                 && !first.action.adds_instance() =>
         {
             vec![Vec::new()]

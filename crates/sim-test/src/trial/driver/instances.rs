@@ -135,6 +135,7 @@ impl<'a> Instances<'a> {
         &mut self,
         instance: Instance,
         number: usize,
+        is_upgraded: bool,
         cluster: &mut dyn Cluster,
         proxies: &Proxies,
     ) -> Result<(), Fatal> {
@@ -168,8 +169,9 @@ impl<'a> Instances<'a> {
         }
         parameters.variables.extend(test.processes[index].env.iter().cloned());
         parameters.render_templates(test).map_err(Fatal::Command)?;
+        let upgrade = test.upgrade_of(instance.process()).filter(|_| is_upgraded);
         let group = workspace
-            .start_application(&test.processes[index].command, test, &parameters)
+            .start_application(upgrade.unwrap_or(&test.processes[index].command), test, &parameters)
             .map_err(Fatal::Command)?;
         self.logs.insert(instance.clone(), group.log.clone());
         self.running.insert(instance, Running { group, http_port, network: parameters.network });

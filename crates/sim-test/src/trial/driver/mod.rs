@@ -587,8 +587,14 @@ impl<'a> Driver<'a> {
                 let group = script.start().map_err(Fatal::Command)?;
                 self.reset = Some(Reset { group, started: RealInstant::now(), _script: script });
             }
-            Action::Start { instance, number } => {
-                self.instances.start(instance, number, &mut *self.cluster, &self.proxies)?;
+            Action::Start { instance, number, is_upgraded } => {
+                self.instances.start(
+                    instance,
+                    number,
+                    is_upgraded,
+                    &mut *self.cluster,
+                    &self.proxies,
+                )?;
             }
             Action::Signal { instance, signal } => {
                 if !self.instances.signal(&instance, signal) {
@@ -616,6 +622,7 @@ impl<'a> Driver<'a> {
                 self.stores.begin_read(self.cluster.now(), pause);
             }
             Action::Control(control) => self.control(&control),
+            Action::DeleteRecords(partitions) => self.cluster.delete_records(partitions),
             Action::AddCallRule { rule, fault } => self.proxies.add_rule(&rule, &fault),
             Action::Disconnect { process, dependency } => {
                 self.proxies.disconnect(Some(&process), &dependency);

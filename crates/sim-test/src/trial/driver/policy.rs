@@ -95,8 +95,10 @@ pub struct Policy {
 impl Policy {
     pub fn new(context: &Context<'_>) -> Policy {
         let test = context.test;
-        let words =
-            test.processes.iter().flat_map(|process| process.command.iter().chain(&process.env));
+        let words = test.processes.iter().flat_map(|process| {
+            let upgrade = test.upgrade_of(&process.name).unwrap_or_default();
+            process.command.iter().chain(upgrade).chain(&process.env)
+        });
         let mut urls = Vec::from_iter(words.chain(&test.spec.env).map(|word| with_variables(word)));
         urls.extend(
             inherited_variables().into_values().chain(test.file_variables.values().cloned()),

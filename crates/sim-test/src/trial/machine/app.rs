@@ -256,8 +256,11 @@ impl<'a> App<'a> {
     }
 
     pub fn send_with_faults(&mut self, records: Vec<Input>) -> Result<(), Fatal> {
+        if records.is_empty() {
+            return Ok(());
+        }
+        let records = self.apply_record_faults(records)?;
         if !records.is_empty() {
-            let records = self.apply_record_faults(records)?;
             self.send(records);
         }
         Ok(())

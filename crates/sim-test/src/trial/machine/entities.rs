@@ -8,7 +8,9 @@ use seedlog::time::Instant;
 
 use super::Action;
 use super::app::App;
-use crate::history::{Observation, Record, StepEvent, StepResult, Submission, describe_duration};
+use crate::history::{
+    Observation, Record, StepEvent, StepResult, Submission, Trace, describe_duration,
+};
 use crate::inputs::{Captures, Input, StepId, entity_number};
 use crate::source::{StepDone, Task};
 use crate::spec::{EntityStep, StepAction};
@@ -282,7 +284,18 @@ impl<'a> App<'a> {
         let history = &self.history;
         let mut sent = entity.first..self.inputs_of(entity).end;
         let traces = &history.inputs[self.inputs_of(entity)];
-        if traces.iter().any(|trace| trace.submission.is_none() && trace.records.is_empty())
+        let is_record = matches!(next.action, StepAction::Record);
+        let is_overtaken = |trace: &Trace| {
+            is_record
+                && self.records.lag.as_ref().is_some_and(|lag| lag.applies_to(&trace.partition))
+        };
+        if !traces.is_empty() && traces.iter().all(is_overtaken) {
+            return true;
+        }
+        let is_unwritten = |trace: &Trace| trace.submission.is_none() && trace.records.is_empty();
+        if history.inputs[sent.clone()]
+            .iter()
+            .any(|trace| is_unwritten(trace) && !is_overtaken(trace))
             || history.unreadable.range(sent.clone()).next().is_some()
         {
             return false;

@@ -10,7 +10,7 @@ use tracing::debug;
 use super::app::App;
 use super::clock::WaitStart;
 use super::early_commit::EarlyCommits;
-use super::injection::Injection;
+use super::injection::{Injection, MAX_RACE_INPUTS};
 use super::load::{FaultStage, Load};
 use super::supervisor::RunState;
 use crate::baseline::Baseline;
@@ -41,6 +41,8 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(4);
 const LOOKUP_INPUT_INTERVAL: Duration = Duration::from_secs(2);
 /// The time between two inputs during a long fault, after its first bursts.
 const LONG_INPUT_INTERVAL: Duration = Duration::from_secs(100);
+/// The time between the single inputs with which a race begins.
+const RACE_INPUT_INTERVAL: Duration = Duration::from_millis(150);
 
 pub struct Faults<'a> {
     baseline: &'a Baseline,
@@ -188,6 +190,8 @@ impl<'a> Faults<'a> {
 
     fn on_firing(&mut self, app: &mut App<'_>, firing: &Firing) {
         let baseline = self.baseline;
+        let races = self.injections.iter_mut().filter(|fault| fault.is_race() && fault.is_active());
+        races.for_each(|race| race.on_further_firing(firing));
         let Some(injection) = self.pending_mut().filter(|next| next.rule == firing.rule) else {
             return;
         };
@@ -247,6 +251,10 @@ impl<'a> Faults<'a> {
         if fault.trigger.call().is_some() && next.is_pause() && self.is_joining() {
             return;
         }
+        let is_in_upgrade = self.fired().any(|fault| fault.action == Action::Upgrade);
+        if (next.is_race() || is_in_upgrade) && (self.is_active() || !app.have_all_started()) {
+            return;
+        }
         let is_format = is_load(next) && !next.planned.action.is_workload();
         if !is_format && self.load.as_ref().is_some_and(|load| !load.is_ready_for(&fault.trigger)) {
             return;
@@ -270,7 +278,7 @@ impl<'a> Faults<'a> {
         let is_awaited = self.is_awaited(app);
         let is_last = self.injections.iter().any(|fault| fault.is_armed && fault.fault.is_last);
         let left = if is_last { 0 } else { self.max_inputs(app).saturating_sub(self.written(app)) };
-        if self.feed_load(app, is_awaited, left)? {
+        if self.feed_race(app, left)? || self.feed_load(app, is_awaited, left)? {
             self.waiting_since = app.clock.start_wait();
             self.arm(app, 0);
             return Ok(false);
@@ -296,7 +304,7 @@ impl<'a> Faults<'a> {
         }
         let wants_input =
             left > 0 && (is_awaited || self.is_joining() || self.bursts_after < BURSTS_AFTER);
-        let pace = self.current_pace();
+        let pace = self.current_pace(app);
         if left == 0 {
             self.last_burst.get_or_insert(app.clock.start_wait());
         } else if (wants_input || self.is_sleeping()) && self.is_burst_due(app, pace) {
@@ -307,6 +315,20 @@ impl<'a> Faults<'a> {
             app.clock.has_reached(app.now() + pace.interval);
         }
         Ok(!(is_awaited || self.is_active() || wants_input))
+    }
+
+    /// Returns whether a race takes the place of the ordinary bursts.
+    fn feed_race(&mut self, app: &mut App<'_>, left: usize) -> Result<bool, Fatal> {
+        if self.pending().is_some_and(|next| next.is_race() && !next.is_armed) && self.is_active() {
+            return Ok(true);
+        }
+        let race = self.injections.iter_mut().find(|fault| fault.is_race() && fault.is_active());
+        let Some(Injection { race, .. }) = race else { return Ok(false) };
+        if std::mem::take(&mut race.wants_input) && left > 0 {
+            app.write(1)?;
+        }
+        self.bursts_after = BURSTS_AFTER;
+        Ok(true)
     }
 
     /// Returns whether a load takes the place of the ordinary bursts.
@@ -362,8 +384,12 @@ impl<'a> Faults<'a> {
             || instances.any(|instance| matches!(instance.state, RunState::Paused { .. }))
     }
 
-    fn current_pace(&self) -> Pace {
-        if self.is_sleeping() && self.bursts_after >= BURSTS_AFTER {
+    fn current_pace(&self, app: &App<'_>) -> Pace {
+        if self.pending().is_some_and(Injection::is_race)
+            && self.written(app) < MAX_RACE_INPUTS * app.inputs.topics()
+        {
+            Pace { burst: 1, interval: RACE_INPUT_INTERVAL }
+        } else if self.is_sleeping() && self.bursts_after >= BURSTS_AFTER {
             Pace { burst: 1, interval: LONG_INPUT_INTERVAL }
         } else if self.awaits_lookup() {
             Pace { burst: 1, interval: LOOKUP_INPUT_INTERVAL }

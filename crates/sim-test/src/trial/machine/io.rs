@@ -11,6 +11,7 @@ use seedlog_sim_live::Control;
 
 use crate::cluster::{ClusterStatus, Firing, OpenTransaction};
 use crate::fault::Fault;
+use crate::history::Partition;
 use crate::inputs::Input;
 use crate::instance::Instance;
 use crate::sink::Snapshot;
@@ -89,6 +90,7 @@ pub enum Action {
     Start {
         instance: Instance,
         number: usize,
+        is_upgraded: bool,
     },
     Signal {
         instance: Instance,
@@ -115,6 +117,8 @@ pub enum Action {
         pause: Duration,
     },
     Control(Control),
+    /// Deletes all records of some partitions, as retention does.
+    DeleteRecords(Vec<Partition>),
     AddCallRule {
         rule: String,
         fault: Box<Fault>,

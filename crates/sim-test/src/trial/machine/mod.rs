@@ -7,6 +7,7 @@
 //! - `normal` is a run without faults. `rounds` injects one case after another: `faults` decides
 //!   when each fires, `injection` takes it through its steps, and `drain` waits for the result.
 //! - `entities` go through the steps of the test file, if it has any.
+//! - `records` and `downtime` carry out the faults that change the inputs and their topics.
 //! - `discovery` is a short run that shows the topics of the application.
 //! - `load` writes the inputs of a workload, and `recovery` measures the time to catch up.
 //! - `watchdog` notices an application that has stopped working on its `unfinished` inputs.
@@ -15,6 +16,7 @@
 mod app;
 mod clock;
 mod discovery;
+mod downtime;
 mod drain;
 mod early_commit;
 mod entities;

@@ -1,18 +1,17 @@
 //! Carries out the faults that change the records of the input, or its topics and offsets.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
-use nix::sys::signal::Signal;
 use seedlog::time::Instant;
 use seedlog_sim_live::Control;
 
 use super::app::App;
+use super::downtime::{Change, Downtime};
 use crate::baseline::Baseline;
 use crate::fault::RecordFault;
-use crate::history::{ExtraKind, ExtraRecord, Name, Partition};
+use crate::history::{ExtraKind, ExtraRecord, Partition};
 use crate::inputs::{BatchFormat, Defect, Input, MAX_PADDED_BYTES, RecordKind};
-use crate::instance::Instance;
 use crate::plan::Obstacle;
 use crate::trial::error::Fatal;
 use crate::trial::record::Miss;
@@ -23,18 +22,6 @@ const ABORTS: [bool; 7] = [false, true, true, true, false, true, true];
 const REPEAT_DISTANCES: [usize; 4] = [12, 1, 6, 1];
 /// For large batches, the inputs of one write are padded to this size together.
 const LARGE_WRITE_BYTES: usize = 3_000_000;
-/// The inputs that arrive while the application is down and its offsets expire.
-const INPUTS_WHILE_DOWN: usize = 8;
-
-/// How far the expiry of the offsets has come.
-#[derive(Clone, Copy, Default)]
-enum Expiry {
-    #[default]
-    NotBegun,
-    Stopping,
-    Writing,
-    Deleting,
-}
 
 /// A copy of an input that precedes the input with the number `due`.
 struct Repetition {
@@ -53,16 +40,31 @@ struct Changes {
     aborts: VecDeque<bool>,
     repeat_distances: VecDeque<usize>,
     repetitions: Vec<Repetition>,
-    expiry: Expiry,
+    downtime: Downtime,
     /// The faults that have fired since the last write, and those that cannot apply.
     unwritten: Vec<RecordFault>,
     impossible: Vec<RecordFault>,
+}
+
+/// Keeps the inputs of a topic or a partition back.
+pub struct Lag {
+    pub topic: String,
+    pub partition: Option<i32>,
+    pub withheld: Vec<Input>,
+}
+
+impl Lag {
+    pub fn applies_to(&self, partition: &Partition) -> bool {
+        *partition.topic == *self.topic
+            && self.partition.is_none_or(|index| index == partition.index)
+    }
 }
 
 #[derive(Default)]
 pub struct RecordFaults {
     round: Changes,
     added_partition: Option<Partition>,
+    pub lag: Option<Lag>,
     /// Whether a further round would not mean what it means in a trial of its own.
     pub affects_later_rounds: bool,
 }
@@ -121,7 +123,19 @@ impl App<'_> {
         let round = &mut self.records.round;
         match fault {
             RecordFault::AddPartitions(time) => return self.add_partition(since, time),
-            RecordFault::ExpireOffsets => return self.expire_offsets(),
+            RecordFault::ExpireOffsets
+            | RecordFault::Retention
+            | RecordFault::ElectionInBacklog => {
+                let mut downtime = std::mem::take(&mut round.downtime);
+                let result = downtime.advance(self, fault, since);
+                self.records.round.downtime =
+                    if result.is_some() { Downtime::default() } else { downtime };
+                self.records
+                    .round
+                    .impossible
+                    .extend((result == Some(Change::Impossible)).then_some(fault));
+                return result.is_some();
+            }
             RecordFault::LargeBatches => round.format.is_large = true,
             RecordFault::Compression => round.format.is_compressed = true,
             RecordFault::EmptyHeader => round.adds_empty_header = true,
@@ -183,6 +197,12 @@ impl App<'_> {
             records.push(input);
         }
         self.add_extra_records(&records);
+        if let Some(mut lag) = self.records.lag.take() {
+            let late =
+                Vec::from_iter(records.extract_if(.., |record| lag.applies_to(&record.partition)));
+            lag.withheld.extend(late);
+            self.records.lag = Some(lag);
+        }
         Ok(records)
     }
 
@@ -213,62 +233,5 @@ impl App<'_> {
         };
         self.history.clients.values().any(|client| client.positions.contains_key(added))
             || self.clock.has_reached(since + time)
-    }
-
-    /// Offsets expire only in a group without members, so the application is down meanwhile.
-    fn expire_offsets(&mut self) -> bool {
-        self.records.round.expiry = match self.records.round.expiry {
-            Expiry::NotBegun => {
-                self.stop_all();
-                Expiry::Stopping
-            }
-            Expiry::Stopping if self.supervisor.running().next().is_none() => {
-                self.write_while_down();
-                Expiry::Writing
-            }
-            Expiry::Writing if !self.status.is_sending && !self.awaits_expiry() => {
-                for group in self.stable_groups() {
-                    self.control(Control::ExpireOffsets(group.to_string()));
-                }
-                self.status.cluster.is_expiring = true;
-                Expiry::Deleting
-            }
-            Expiry::Deleting if !self.status.cluster.is_expiring => {
-                self.history.offsets.values_mut().for_each(|offsets| offsets.clear());
-                self.keep_all_down(self.now());
-                self.records.round.expiry = Expiry::NotBegun;
-                self.records.affects_later_rounds = true;
-                return true;
-            }
-            waiting @ (Expiry::Stopping | Expiry::Writing | Expiry::Deleting) => waiting,
-        };
-        false
-    }
-
-    fn stop_all(&mut self) {
-        let running: Vec<Instance> =
-            self.supervisor.running().map(|instance| instance.id.clone()).collect();
-        running.iter().for_each(|instance| self.signal(instance, Signal::SIGTERM));
-        self.keep_all_down(Instant::FAR);
-    }
-
-    fn keep_all_down(&mut self, until: Instant) {
-        for process in &self.test.processes {
-            self.supervisor.keep_down(&process.name, until);
-        }
-    }
-
-    fn write_while_down(&mut self) {
-        let mut count = INPUTS_WHILE_DOWN;
-        if self.baseline.is_some_and(|baseline| !baseline.can_repeat) {
-            count = count.min(self.inputs.count().saturating_sub(self.history.inputs.len()) / 2);
-        }
-        if count == 0 || self.write(count).is_err() {
-            self.records.round.impossible.push(RecordFault::ExpireOffsets);
-        }
-    }
-
-    fn stable_groups(&self) -> BTreeSet<Name> {
-        self.history.stable_groups.clone().unwrap_or_default()
     }
 }

@@ -256,7 +256,8 @@ impl<'a> App<'a> {
             was_idle: false,
             port: None,
         });
-        self.actions.push(Action::Start { instance: id.clone(), number });
+        let is_upgraded = self.history.is_upgraded(&id);
+        self.actions.push(Action::Start { instance: id.clone(), number, is_upgraded });
         self.add_event(&id, EventKind::Started);
         self.history.joined = self.now();
         self.clock.refine();

@@ -3,6 +3,7 @@
 mod crash;
 mod deploy;
 mod deploy_steps;
+mod race;
 mod steps;
 
 use std::collections::VecDeque;
@@ -16,10 +17,13 @@ use tracing::debug;
 
 use self::deploy::Deployment;
 use self::deploy_steps::BrokerStep;
+pub use self::race::MAX_INPUTS as MAX_RACE_INPUTS;
+use self::race::Race;
 use self::steps::{Context, Step};
 use super::app::App;
 use super::clock::WaitStart;
 use super::io::Action;
+use super::records::Lag;
 use crate::clock::Schedule;
 use crate::fault::{Effect, Fault, InvalidFault, ParsedFault, Trigger};
 use crate::history::{EventKind, History};
@@ -65,6 +69,7 @@ pub struct Injection {
     since: Instant,
     waiting_since: WaitStart,
     deployment: Deployment,
+    pub race: Race,
     /// The leaders of its topic when it fired.
     leaders: Vec<i32>,
     is_during_outage: bool,
@@ -90,6 +95,7 @@ impl Injection {
             since: Instant::ZERO,
             waiting_since: WaitStart::default(),
             deployment: Deployment::default(),
+            race: Race::default(),
             leaders: Vec::new(),
             is_during_outage: false,
             has_signaled: false,
@@ -115,6 +121,10 @@ impl Injection {
     pub fn is_sleeping(&self) -> bool {
         self.planned.is_long()
             && matches!(self.steps.front(), Some(Step::Period(_) | Step::Sleep(_)))
+    }
+
+    pub fn is_race(&self) -> bool {
+        self.fault.effect == Effect::Race
     }
 
     pub fn is_quiet(&self) -> bool {
@@ -276,6 +286,20 @@ impl Injection {
             Step::AllowStart => app.supervisor.keep_down(instance.process(), self.since),
             Step::CloseIdle => app.actions.push(Action::CloseIdle(IDLE_TIMEOUT)),
             Step::Records(fault) => return app.advance_record_fault(*fault, self.since),
+            Step::Race => return self.advance_race(app, victim),
+            Step::BeginLag => {
+                let Fault { topic, partition, .. } = self.planned.clone();
+                let topic = topic.unwrap_or_default();
+                app.records.lag = Some(Lag { topic, partition, withheld: Vec::new() });
+            }
+            Step::EndLag => match app.records.lag.take().filter(|lag| !lag.withheld.is_empty()) {
+                Some(lag) => app.send(lag.withheld),
+                None => self.miss = Some(Miss::NoChange),
+            },
+            Step::ChangeVersion => {
+                self.miss =
+                    app.test.upgrade_of(instance.process()).is_none().then_some(Miss::NoUpgrade);
+            }
             Step::Deploy(step) => return self.deploy(app, *step),
             Step::Broker(_) | Step::ChooseInstance if waited >= STEP_TIMEOUT + limits.start => {
                 self.miss = Some(Miss::NoChange)
@@ -455,6 +479,11 @@ impl Injection {
 
     fn has_joined(&mut self, app: &mut App<'_>, process: &str, waited: Duration) -> bool {
         let joiner = self.deployment.started.get_or_insert_with(|| app.start(process));
+        if !app.normal().is_consumer(process)
+            && app.supervisor.find(joiner).is_some_and(|found| app.has_started(found))
+        {
+            return true;
+        }
         let client = app.history.clients.get(joiner);
         let Some(client) = client.filter(|client| client.has_started) else {
             let is_late = waited >= app.limits.start || !app.supervisor.is_alive(joiner);

@@ -73,6 +73,13 @@ pub enum Step {
     Records(RecordFault),
     /// Waits until an instance runs, which becomes the one that the fault is about.
     ChooseInstance,
+    /// Delays one handler after another.
+    Race,
+    /// Keeps the inputs of the fault's topic back until `EndLag`.
+    BeginLag,
+    EndLag,
+    /// Checks that the process has another version.
+    ChangeVersion,
     Deploy(DeployStep),
     Broker(BrokerStep),
 }
@@ -194,6 +201,12 @@ fn effect_steps(fault: &ParsedFault, context: Context<'_>) -> Vec<Step> {
     match fault.effect {
         Effect::Workload(_) => Vec::new(),
         Effect::Records(fault) => vec![Step::Records(fault)],
+        Effect::Race => vec![Step::Race],
+        Effect::Lag(time) if fault.trigger == Trigger::Inputs => {
+            vec![Step::BeginLag, Step::Period(time), Step::EndLag]
+        }
+        Effect::Lag(time) => vec![Step::Period(time), release],
+        Effect::Upgrade | Effect::Rollback => vec![Step::ChangeVersion],
         Effect::Kill => kill_steps(fault, context),
         Effect::Terminate => terminate_steps(fault, context),
         Effect::RollingReplacement => context.rolling_replacement(),

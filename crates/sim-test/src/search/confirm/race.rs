@@ -1,0 +1,34 @@
+//! Replaces the faults that have shown a race by luck with one that brings its order about.
+
+use super::{Attempt, CONFIRMING, REDUCING, Suspect};
+use crate::baseline::Baseline;
+use crate::fault::{Action, Fault};
+use crate::search::{Search, SearchError};
+
+impl Search<'_> {
+    /// Returns the reruns with a race fault, if they all fail for the same cause as the suspect.
+    pub(super) fn attempt_as_race(
+        &self,
+        baseline: &Baseline,
+        suspect: &Suspect,
+    ) -> Result<Option<Attempt>, SearchError> {
+        let Some(interleaving) = &suspect.diagnosis.interleaving else { return Ok(None) };
+        let is_race = suspect.example.faults().iter().any(|fault| fault.action == Action::Race);
+        if is_race || !self.is_chosen(Action::Race) {
+            return Ok(None);
+        }
+        let mut faults = vec![interleaving.fault.clone()];
+        let process = &interleaving.fault.process;
+        if interleaving.has_two_instances && baseline.history.instance_count(process) == 1 {
+            if !self.is_chosen(Action::Join) {
+                return Ok(None);
+            }
+            faults.insert(0, Fault::without_request(Action::Join, process));
+        }
+        let is_same = |attempt: &Attempt| attempt.always_has_cause(suspect.diagnosis.cause);
+        if !is_same(&self.attempt_once(baseline, &faults, suspect, REDUCING)?) {
+            return Ok(None);
+        }
+        Ok(Some(self.attempt(baseline, &faults, suspect, CONFIRMING)?).filter(is_same))
+    }
+}
