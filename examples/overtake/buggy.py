@@ -1,0 +1,44 @@
+"""Stores orders, and marks them as paid.
+
+Bug: a payment that arrives before its order updates no row, and is forgotten.
+"""
+
+import json
+import os
+
+import psycopg
+from confluent_kafka import Consumer, KafkaException
+
+db = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
+consumer = Consumer(
+    {
+        "bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"],
+        "group.id": "shop",
+        "auto.offset.reset": "earliest",
+        "enable.auto.commit": False,
+    }
+)
+
+
+def store_order(order: str, event: str) -> None:
+    db.execute("INSERT INTO orders VALUES (%s, %s) ON CONFLICT DO NOTHING", (order, event))
+
+
+def store_payment(order: str, event: str) -> None:
+    db.execute("UPDATE orders SET paid_by = %s WHERE id = %s", (event, order))
+
+
+# Any exception ends the process, and the uncommitted records are delivered again.
+consumer.subscribe(["orders", "payments"])
+while True:
+    message = consumer.poll(5)
+    if message is None:
+        continue
+    if message.error():
+        raise KafkaException(message.error())
+    event = json.loads(message.value() or b"")
+    if message.topic() == "orders":
+        store_order(event["order"], event["id"])
+    else:
+        store_payment(event["order"], event["id"])
+    consumer.commit(message=message, asynchronous=False)

@@ -1,0 +1,41 @@
+"""The next version of old.py, which records the kind of each marker.
+
+Bug: it puts the kind into the key, so neither version finds the markers of the other.
+"""
+
+import json
+import os
+
+import psycopg
+from confluent_kafka import Consumer, KafkaException
+
+db = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
+consumer = Consumer(
+    {
+        "bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"],
+        "group.id": "pay",
+        "auto.offset.reset": "earliest",
+        "enable.auto.commit": False,
+    }
+)
+
+
+def pay(order: str, amount: int) -> None:
+    with db.transaction():
+        insert = "INSERT INTO seen VALUES (%s) ON CONFLICT DO NOTHING"
+        marker = db.execute(insert, (f"order:{order}",))
+        if marker.rowcount:
+            db.execute("INSERT INTO payments VALUES (%s, %s)", (order, amount))
+
+
+# Any exception ends the process, and the uncommitted records are delivered again.
+consumer.subscribe(["orders"])
+while True:
+    message = consumer.poll(5)
+    if message is None:
+        continue
+    if message.error():
+        raise KafkaException(message.error())
+    order = json.loads(message.value() or b"")
+    pay(order["id"], order["amount"])
+    consumer.commit(message=message, asynchronous=False)
