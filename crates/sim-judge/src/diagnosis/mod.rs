@@ -60,7 +60,7 @@ use crate::verdict::{Judgment, Problem, Violation, bad_rows, unfinished};
 use fix::Fix;
 pub(crate) use invariant::diagnose_invariant;
 pub use known_issue::KnownIssue;
-pub(crate) use ordering::diagnose_commit_race;
+pub(crate) use ordering::{Delivered, diagnose_race_without_faults};
 pub use race::{HandlerRequest, Interleaving};
 pub use software::recognize;
 pub use timeline::{Fact, FactKind};
@@ -93,6 +93,8 @@ pub struct Diagnosis {
     pub bad_rows: Option<BadRows>,
     /// The two handlers of a race.
     pub interleaving: Option<Interleaving>,
+    /// A fault that brings about the order of handlers or inputs that the violation needs.
+    pub order_fault: Option<Fault>,
 }
 
 impl Diagnosis {
@@ -120,6 +122,7 @@ impl Diagnosis {
             library: None,
             bad_rows: None,
             interleaving: None,
+            order_fault: None,
         }
     }
 
@@ -132,12 +135,14 @@ impl Diagnosis {
     ) -> Diagnosis {
         let cause = explanation.map_or(Cause::Unknown, |found| found.cause);
         let general = Diagnosis::without_faults(violation, cause, "", timeline);
+        let interleaving = explanation.and_then(|found| found.interleaving.as_deref().cloned());
         let fix = explanation.and_then(|found| idiom::fix(cause, found.store?));
         Diagnosis {
             summary,
             fix: fix.unwrap_or(general.fix),
             explanation: explanation.map_or(general.explanation, Explanation::text),
-            interleaving: explanation.and_then(|found| found.interleaving.as_deref().cloned()),
+            order_fault: interleaving.as_ref().map(|race| race.fault.clone()),
+            interleaving,
             ..general
         }
     }
@@ -361,6 +366,7 @@ pub fn diagnose(
         software,
         library: software::library(software, &signature),
         bad_rows: None,
+        order_fault: interleaving.as_ref().map(|race| race.fault.clone()),
         interleaving,
     }
 }

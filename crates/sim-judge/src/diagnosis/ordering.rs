@@ -6,7 +6,7 @@ use super::entity::Entity;
 use super::{Cause, Diagnosis, Evidence, Explanation, Fact};
 use crate::call::{Access, Call};
 use crate::claim::Kind;
-use crate::fault::Action;
+use crate::fault::{Action, Fault};
 use crate::history::{Destination, Fetch, History, Logged, Name};
 use crate::overwrites::StaleWrite;
 use crate::tokens::token;
@@ -143,14 +143,64 @@ pub fn commit_race(history: &History, input: usize) -> Option<Explanation> {
     late_commit(history, input).or_else(|| Entity::new(history, [input], &[]).event_before_commit())
 }
 
-/// Explains a missing output in a run without faults, if a reader came before a commit.
-pub fn diagnose_commit_race(
+/// An input of a run without faults that has all its outputs.
+#[derive(Clone, Copy)]
+pub struct Delivered<'a> {
+    pub history: &'a History,
+    pub input: usize,
+}
+
+impl Delivered<'_> {
+    /// Returns the input of another topic that shares a call with it, as an order does with its
+    /// payment.
+    pub(super) fn partner(self) -> Option<usize> {
+        let topic = |input: usize| &self.history.inputs[input].partition.topic;
+        let calls = self.history.calls_of(self.input).filter(|call| call.inputs.len() == 2);
+        calls.flat_map(|call| call.inputs.clone()).find(|other| topic(*other) != topic(self.input))
+    }
+}
+
+/// Returns the calls that have looked for an input in vain before its first write.
+fn early_calls(history: &History, input: usize) -> Vec<&Call> {
+    let written =
+        history.calls_of(input).find(|call| call.has_effect()).and_then(|call| call.committed);
+    let calls = history.calls_of(input);
+    calls.filter(|call| call.rows == Some(0) && call.executed < written).collect()
+}
+
+/// Returns the partner of an input and a call that came too early for it, unless a delivered copy
+/// of the input has as many such calls.
+fn overtaken<'a>(
+    history: &'a History,
+    input: usize,
+    copy: Delivered<'_>,
+) -> Option<(usize, &'a Call)> {
+    let usual = copy.partner()?;
+    let partner =
+        (input + usual).checked_sub(copy.input).filter(|at| *at < history.inputs.len())?;
+    let calls = early_calls(history, partner);
+    let last = *calls.last().filter(|_| calls.len() > early_calls(copy.history, usual).len())?;
+    Some((partner, last))
+}
+
+/// Explains a missing output in a run without faults, if a reader came before a commit, or an input
+/// before the one that it refers to.
+pub fn diagnose_race_without_faults(
     history: &History,
     input: usize,
+    copy: Delivered<'_>,
     destination: &Destination,
 ) -> Option<Diagnosis> {
-    let explanation = commit_race(history, input)?;
-    let entity = Entity::new(history, [input], &[]);
+    let mut inputs = vec![input];
+    let mut lag = None;
+    let explanation = commit_race(history, input).or_else(|| {
+        let (partner, call) = overtaken(history, input, copy)?;
+        let topic = Some(history.inputs[partner].partition.topic.to_string());
+        inputs.push(partner);
+        lag = Some(Fault { topic, ..Fault::without_request(Action::Lag, call.by.process()) });
+        Some(Explanation::new(Cause::AssumedOrder, &call.by))
+    })?;
+    let entity = Entity::new(history, inputs, &[]);
     let loss = format!("input {} never reached {destination}", token(input));
     let summary = format!("without faults, {loss}");
     let mut timeline = entity.timeline(history.active);
@@ -163,7 +213,7 @@ pub fn diagnose_commit_race(
         timeline,
         Some(&explanation),
     );
-    Some(Diagnosis { count: 1, input: Some(input), ..diagnosis })
+    Some(Diagnosis { count: 1, input: Some(input), order_fault: lag, ..diagnosis })
 }
 
 impl<'a> Evidence<'a> {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use seedlog::time::Instant;
 
 use super::entity::Entity;
-use super::{Cause, Diagnosis, Evidence, Explanation, Fact, timeline, timeline_of};
+use super::{Cause, Delivered, Diagnosis, Evidence, Explanation, Fact, timeline, timeline_of};
 use crate::claim::Kind;
 use crate::fault::{Action, Class};
 use crate::history::Fetch;
@@ -107,14 +107,9 @@ impl<'a> Evidence<'a> {
             Vec::from_iter(stale.flat_map(|stale| [stale.older.input, stale.newer.input]));
         inputs.push(problem.input);
         if self.actions().any(|action| action == Action::Lag) {
-            // Without faults, these share a call with it, as a payment does with its order.
             let base = problem.input % baseline.count();
-            let calls = baseline.history.calls_of(base).filter(|call| call.inputs.len() == 2);
-            let partners = calls.flat_map(|call| &call.inputs).filter(|other| {
-                let topic = |input: usize| &baseline.history.inputs[input].partition.topic;
-                topic(**other) != topic(base)
-            });
-            inputs.extend(partners.map(|other| problem.input - base + other));
+            let partner = Delivered { history: &baseline.history, input: base }.partner();
+            inputs.extend(partner.map(|partner| problem.input - base + partner));
         }
         Entity::new(history, inputs, &[])
     }

@@ -1,8 +1,8 @@
-//! Finds an input that a race with a commit has lost without any fault.
+//! Finds an input that a race with a commit or with another input has lost without any fault.
 
 use super::Failure;
 use crate::claim::Kind;
-use crate::diagnosis::{Diagnosis, diagnose_commit_race};
+use crate::diagnosis::{Delivered, Diagnosis, diagnose_race_without_faults};
 use crate::history::Trace;
 use crate::model::sinks;
 use crate::scope::Scope;
@@ -19,19 +19,21 @@ fn loss(run: &Finished, runs: &[Finished], scope: &Scope) -> Option<Diagnosis> {
             if history.inputs[history.entity_of(input)].iter().any(has_output) {
                 return None;
             }
-            let mut copies = runs
-                .iter()
-                .flat_map(|other| other.history.inputs.iter().skip(input).step_by(count));
+            let mut copies = runs.iter().flat_map(|Finished { history, .. }| {
+                let inputs = (input..history.inputs.len()).step_by(count);
+                inputs.map(move |input| Delivered { history, input })
+            });
             let trace = &history.inputs[input];
             // Any other output may be a dead letter, or another right outcome.
-            copies.find(|copy| {
+            let copy = copies.find(|copy| {
+                let copy = &copy.history.inputs[copy.input];
                 has_output(copy)
                     && trace
                         .outputs()
                         .all(|record| copy.outputs_in(&record.partition.topic).next().is_some())
                     && trace.rows.keys().all(|table| copy.rows.contains_key(table))
             })?;
-            diagnose_commit_race(history, input, &destination)
+            diagnose_race_without_faults(history, input, copy, &destination)
         })
     })
 }

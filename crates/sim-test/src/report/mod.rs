@@ -192,11 +192,11 @@ impl Outcome {
         }
         let verdict = if reproduced > 0 { Verdict::Violated } else { Verdict::Undecided };
         // A race that needed no fault gets one, so that its replay does not depend on luck.
-        let race = diagnosis.interleaving.as_ref().filter(|_| faults.is_empty());
+        let race = diagnosis.order_fault.as_ref().filter(|_| faults.is_empty());
         let mut outcome = Outcome::plain(test, verdict, summary + ")").with_trial(
             test,
             trial,
-            race.map_or(faults, |race| std::slice::from_ref(&race.fault)),
+            race.map_or(faults, std::slice::from_ref),
             timeline.clone(),
         );
         let library = library.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
