@@ -10,17 +10,19 @@ import json
 import os
 import sys
 from collections.abc import Callable
-from typing import Any
+from typing import Any, TypeAlias
 
 from confluent_kafka import Consumer, KafkaException
 
+# The drivers have no common types.
+DriverObject: TypeAlias = Any
 # It gets an entity, and which of the two copies of the request it is.
 Handler = Callable[[str, int], None]
 MYSQL_DEADLOCK = 1213
 store, anomaly, level = sys.argv[1:]
 
 
-def run_statements(cursor: Any, entity: str, copy: int) -> None:
+def run_statements(cursor: DriverObject, entity: str, copy: int) -> None:
     if anomaly == "lost-update":
         cursor.execute("SELECT total FROM counters WHERE id = %s", (entity,))
         total = cursor.fetchone()[0] + 1
@@ -32,7 +34,7 @@ def run_statements(cursor: Any, entity: str, copy: int) -> None:
         cursor.execute(leave, (entity, copy))
 
 
-def with_retries(connection: Any, is_conflict: Callable[[Exception], bool]) -> Handler:
+def with_retries(connection: DriverObject, is_conflict: Callable[[Exception], bool]) -> Handler:
     def handle(entity: str, copy: int) -> None:
         while True:
             try:
@@ -74,9 +76,9 @@ def connect_mysql() -> Handler:
 def connect_redis() -> Handler:
     import redis
 
-    client: Any = redis.Redis.from_url(os.environ["REDIS_URL"])
+    client: DriverObject = redis.Redis.from_url(os.environ["REDIS_URL"])
 
-    def add_watched(pipeline: Any, key: str) -> None:
+    def add_watched(pipeline: DriverObject, key: str) -> None:
         total = int(pipeline.get(key) or 0) + 1
         pipeline.multi()
         pipeline.set(key, total)

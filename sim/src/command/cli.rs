@@ -72,7 +72,8 @@ pub enum Command {
     ///
     /// The application gets its brokers in KAFKA_BOOTSTRAP_SERVERS and
     /// SPRING_KAFKA_BOOTSTRAP_SERVERS. In its command, {bootstrap} is replaced with them, {dir}
-    /// with an empty directory for the trial, and {instance} with the number of the instance.
+    /// with an empty directory for the trial, and {instance} with the lowest number that no other
+    /// running instance has.
     Test(Box<TestArgs>),
     /// Serve a simulated cluster to real Kafka clients, and make it fail on command.
     ///

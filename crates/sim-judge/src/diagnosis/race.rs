@@ -7,11 +7,12 @@ use seedlog::time::Instant;
 use super::entity::Entity;
 use super::{Cause, Evidence, Explanation};
 use crate::call::{Call, Protocol};
+use crate::content::number;
 use crate::fault::{Action, Fault};
-use crate::history::{History, Name, names_only_entity};
+use crate::history::{Field, History, Name, names_only_entity};
 use crate::instance::Instance;
 use crate::plan::race_at;
-use crate::tokens::token;
+use crate::tokens::{may_have_token, token};
 
 /// The most calls of an instance between a read and a write that rests on it.
 const MAX_CALLS_AFTER_READ: usize = 1_000;
@@ -177,12 +178,12 @@ impl<'a> Race<'a> {
 
     /// Returns the anomaly that both writes form.
     fn anomaly(self) -> Cause {
-        let Race { other, write, .. } = self;
+        let Race { read, other, write } = self;
         if write.operation.protocol != Protocol::Store {
             Cause::CheckThenAct
         } else if !write.has_same_row(other) {
             Cause::WriteSkew
-        } else if write.overwrites {
+        } else if write.overwrites && has_computed_number(read, write) {
             Cause::LostUpdate
         } else {
             Cause::CheckThenAct
@@ -193,6 +194,13 @@ impl<'a> Race<'a> {
         let interleaving = Some(self.interleaving(history).into());
         Explanation { interleaving, ..Explanation::at_call(cause, self.write) }
     }
+}
+
+/// Returns whether a write has a number that may follow from a read, as a new total does. A claim
+/// of a free seat has only identifiers and flags.
+fn has_computed_number(read: &Call, write: &Call) -> bool {
+    let new = write.sent.values().filter(|field| read.sent.values().all(|known| known != *field));
+    new.filter_map(Field::text).any(|text| number(text).is_some() && !may_have_token(text))
 }
 
 /// Names the instance of some calls, and their input if they have only one.
@@ -227,7 +235,8 @@ impl<'a> Evidence<'a> {
         let races = by_instance.values().filter_map(|own| first_race(self.history, own, table));
         let between_instances = races.min_by_key(|race| race.read.at);
         between_instances.or_else(|| {
-            self.race_after_fault(table).filter(|race| race.anomaly() == Cause::LostUpdate)
+            self.race_after_fault(table)
+                .filter(|race| race.write.overwrites && race.write.has_same_row(race.other))
         })
     }
 

@@ -90,8 +90,9 @@ impl Plan {
         ranked.extend(loaded.into_iter().map(Ranked::listed));
         ranked.extend(repeated.into_iter().map(|case| Ranked::new(Tier::Loaded, 0, case)));
         if scope.has_any(&[Class::Races]) {
-            let cases = planner.races().into_iter().chain(planner.lags(&mut plan.omitted));
-            ranked.extend(cases.map(|case| Ranked::listed(case).first_if_essential()));
+            let mut cases = planner.races(&mut plan.omitted);
+            cases.extend(planner.lags(&mut plan.omitted));
+            ranked.extend(cases.into_iter().map(|case| Ranked::listed(case).first_if_essential()));
         }
         if scope.has_any(&[Class::Crashes, Class::Outages]) {
             ranked.extend(planner.store_crashes());

@@ -156,8 +156,13 @@ impl Planner<'_> {
     }
 
     /// Returns the cases that delay one handler, and then those that delay two.
-    pub(super) fn races(&self) -> Vec<Case> {
+    pub(super) fn races(&self, omitted: &mut Vec<String>) -> Vec<Case> {
         let points = self.race_points();
+        if points.is_empty() && !self.main_calls.is_empty() {
+            omitted.push(
+                "races, because no handler was seen to use shared data in two requests".into(),
+            );
+        }
         let wait = self.baseline.history.steps.wait;
         let timer_time = if self.is_simulated() {
             (TIMER_TIME + wait).min(MAX_TIMER_TIME)

@@ -11,6 +11,7 @@ mod model;
 mod no_commits;
 mod plan;
 mod production;
+mod races;
 mod service;
 mod stores;
 mod verdict;

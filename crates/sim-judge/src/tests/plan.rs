@@ -332,7 +332,7 @@ fn has_essential(plan: &Plan, expected: &[Action]) -> bool {
 #[test]
 fn a_chosen_class_has_essential_cases_and_no_others_run() {
     for baseline in [copier(), caller(&["POST /charges"])] {
-        for class in Class::DEFAULT {
+        for class in Class::DEFAULT.into_iter().filter(|class| *class != Class::Races) {
             let mut plan = plan_of(&baseline, &[class]);
             assert!(plan.cases[0].is_essential, "{class:?}");
             let pairs: Vec<Case> = std::iter::from_fn(|| plan.pair()).take(20).collect();
@@ -350,7 +350,7 @@ fn the_classes_take_turns_after_the_early_commits() {
     assert!(cases[..2].iter().all(|case| case.faults.iter().any(Fault::is_optional)));
     let mut classes: Vec<Class> = cases[2..7].iter().map(Case::class).collect();
     classes.sort();
-    assert_eq!(classes, Class::DEFAULT);
+    assert!(Class::DEFAULT.into_iter().filter(|class| *class != Class::Races).eq(classes));
 }
 
 #[test]

@@ -218,7 +218,7 @@ mod tests {
     use super::ProxyAction::{Deliver, FailStore};
     use super::*;
     use crate::call::{Access, Operation, Protocol};
-    use crate::fault::{Action, CallPoint, Target};
+    use crate::fault::{Action, CallPoint, OtherHandler, Target};
 
     fn statement(access: Access, verb: &str) -> Call {
         let operation = Operation {
@@ -280,6 +280,28 @@ mod tests {
             rules.end(None, ProxyAction::Discard);
         });
         assert_eq!(apply(&rules, &insert), Deliver);
+    }
+
+    #[test]
+    fn the_second_handler_of_a_race_stops_only_while_the_first_is_delayed() {
+        let read = statement(Access::Read, "SELECT");
+        let write = statement(Access::Update, "UPDATE");
+        let call = CallPoint::of(&read);
+        let other = OtherHandler { process: "app".into(), request: Target::SqlStatement, call };
+        let rules = Rules::default();
+        rules.add(
+            "a",
+            &Fault { other: Some(other.into()), ..fault(Action::Race, CallPoint::of(&write)) },
+        );
+        assert_eq!(apply(&rules, &read), Deliver);
+        std::thread::scope(|scope| {
+            for (call, rule) in [(&write, "a".to_owned()), (&read, rule_for_other_handler("a"))] {
+                scope.spawn(|| apply(&rules, call));
+                let firings = std::iter::repeat_with(|| rules.take_firings().pop());
+                assert_eq!(firings.flatten().next().unwrap().rule, rule);
+            }
+            rules.end(None, Deliver);
+        });
     }
 
     #[test]

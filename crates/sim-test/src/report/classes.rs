@@ -144,13 +144,14 @@ fn describe_recovery(time: Duration) -> String {
 pub struct ClassTable {
     summaries: Vec<Summary>,
     claims: Vec<Claim>,
+    names_classes: bool,
 }
 
 impl ClassTable {
     pub fn new(test: &Settings, results: &Results) -> ClassTable {
         let classes = Class::VARIANTS.iter().filter(|_| results.has_plan);
         let summaries = classes.map(|class| Summary::new(test, results, *class)).collect();
-        ClassTable { summaries, claims: test.claims.clone() }
+        ClassTable { summaries, claims: test.claims.clone(), names_classes: test.names_classes }
     }
 
     fn names(&self, result: ClassResult) -> Vec<&'static str> {
@@ -222,7 +223,15 @@ impl ClassTable {
         header.extend(kinds.iter().map(|kind| kind.key()));
         header.push("longest recovery");
         let mut rows = vec![header.into_iter().map(String::from).collect()];
-        let shown = self.summaries.iter().filter(|summary| summary.result != ClassResult::LeftOut);
+        let shown = self.summaries.iter().filter(|summary| match summary.result {
+            ClassResult::LeftOut => false,
+            // Most applications have no shared data.
+            ClassResult::NotPlanned => summary.class != Class::Races || self.names_classes,
+            ClassResult::Held
+            | ClassResult::Violated
+            | ClassResult::Incomplete
+            | ClassResult::NotTested => true,
+        });
         rows.extend(shown.map(|summary| summary.cells(&kinds)));
         rows
     }
@@ -246,8 +255,11 @@ impl ClassTable {
         text
     }
 
+    /// Scripts may rely on the positions of the classes, so the latest comes last.
     pub fn json(&self) -> Value {
-        self.summaries.iter().map(Summary::json).collect()
+        let mut summaries = Vec::from_iter(&self.summaries);
+        summaries.sort_by_key(|summary| summary.class == Class::Races);
+        summaries.into_iter().map(Summary::json).collect()
     }
 }
 

@@ -56,7 +56,7 @@ fn only_a_tested_class_has_counts() {
     assert_eq!(crashes[3..], ["0", "3", "0", "0", "45.2 s"]);
     assert!(errors[1] == "not tested" && errors.len() == 3);
     assert!(table.untested().unwrap().reason.contains("class errors"));
-    assert!(table.left_out().unwrap().1.starts_with("deploys, outages, bad-records, operations"));
+    assert!(table.left_out().unwrap().1.starts_with("deploys, races, outages, bad-records"));
 }
 
 #[test]

@@ -248,7 +248,7 @@ fn faults_chooses_classes() {
     assert_eq!(test_of(spec()).unwrap().classes, Class::DEFAULT);
     assert_eq!(classes_of("['deploys', 'load', 'load']").unwrap(), [Class::Load, Class::Deploys]);
     assert_eq!(classes_of("'load, errors'").unwrap(), [Class::Load, Class::Errors]);
-    assert_eq!(classes_of("'all'").unwrap().len(), 7);
+    assert_eq!(classes_of("'all'").unwrap().len(), 8);
     assert!(classes_of("'deploy'").unwrap_err().contains("did you mean \"deploys\""));
     assert!(classes_of("'kill'").unwrap_err().contains("its class crashes"));
     assert!(classes_of("''").unwrap_err().contains("bad-records"));
@@ -321,4 +321,19 @@ fn hosts_and_the_paths_of_templates_are_checked() {
         let error = read(&format!("[test]\n{keys}"), spec()).unwrap_err();
         assert!(error.contains(expected), "{error}");
     }
+}
+
+#[test]
+fn an_upgrade_belongs_to_one_process_and_stays_in_a_replay_file() {
+    let pipeline = "[test]\ninput = 'orders'\nTOP\n[[test.process]]\nname = 'a'\ncommand = 'v1'\n\
+        OWN\n[[test.process]]\nname = 'b'\ncommand = 'v1'\n";
+    let with = |top, own| read(&pipeline.replace("TOP", top).replace("OWN", own), Spec::default());
+    let test = with("", "upgrade = 'v2 --password=hunter22'").unwrap();
+    assert!(test.upgrade_of("a").is_some() && test.upgrade_of("b").is_none());
+    assert!(test.commands().iter().any(|line| line.starts_with("upgrade: v2")));
+    assert!(!test.replay_file(&[], Schedule::Overlapping).contains("hunter22"));
+    let replay = with("", "upgrade = 'v2'").unwrap().replay_file(&[], Schedule::Overlapping);
+    assert_eq!(read(&replay, Spec::default()).unwrap().upgrade_of("a").unwrap(), ["v2"]);
+    assert!(with("upgrade = 'v2'", "").unwrap_err().contains("[[test.process]]"));
+    assert!(with("", "upgrade = ' '").unwrap_err().contains("the command is empty"));
 }
