@@ -72,6 +72,7 @@ pub enum Miss {
     Unjudged,
     UnknownInputs,
     NoUpgrade,
+    NoLateInput,
 }
 
 impl Miss {
@@ -93,6 +94,7 @@ impl Miss {
                     .into()
             }
             Miss::NoUpgrade => "the test has no command for upgrade".into(),
+            Miss::NoLateInput => "no input went to the topic or partition of the lag".into(),
             Miss::NoChange => "the cluster could not carry it out".into(),
             Miss::HiddenByRebalance => "a rebalance aborted the same transaction".into(),
         }

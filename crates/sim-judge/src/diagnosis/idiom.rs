@@ -44,9 +44,10 @@ pub fn fix(cause: Cause, store: &StoreKind) -> Option<String> {
             "read and change the value atomically, with {atomic_update}; to skip duplicates, write \
              a marker in the same step, with {insert_once}"
         ),
-        Cause::CheckThenAct => {
-            format!("make the check and the write one step, with {checked_write}")
-        }
+        Cause::CheckThenAct => format!(
+            "make the check and the write one step, with {checked_write}; if the check looks for \
+             something that does not exist yet, write it first, with {insert_once}"
+        ),
         Cause::WriteSkew => format!("make the two handlers conflict, with {serial_handlers}"),
         Cause::LockExpired => format!(
             "a pause can outlast any expiry, so make the write safe without the lock: write once \

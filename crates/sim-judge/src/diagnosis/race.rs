@@ -9,7 +9,7 @@ use super::{Cause, Evidence, Explanation};
 use crate::call::{Call, Protocol};
 use crate::content::number;
 use crate::fault::{Action, Fault};
-use crate::history::{Field, History, Name, names_only_entity};
+use crate::history::{Event, Field, History, Name, names_only_entity};
 use crate::instance::Instance;
 use crate::plan::race_at;
 use crate::tokens::{may_have_token, token};
@@ -199,7 +199,8 @@ impl<'a> Race<'a> {
 /// Returns whether a write has a number that may follow from a read, as a new total does. A claim
 /// of a free seat has only identifiers and flags.
 fn has_computed_number(read: &Call, write: &Call) -> bool {
-    let new = write.sent.values().filter(|field| read.sent.values().all(|known| known != *field));
+    let known = Vec::from_iter(read.sent.values().chain(read.received.values()));
+    let new = write.sent.values().filter(|field| !known.contains(field));
     new.filter_map(Field::text).any(|text| number(text).is_some() && !may_have_token(text))
 }
 
@@ -217,11 +218,35 @@ fn describe_handler(calls: &[&Call]) -> String {
     }
 }
 
-impl Entity<'_> {
+impl<'a> Entity<'a> {
     /// Explains two handlers that have read the same data before either has committed its change.
     pub fn race(&self, is_relevant: impl Fn(&Call) -> bool) -> Option<Explanation> {
-        let race = mutual_race(&self.calls, is_relevant)?;
-        Some(race.explain(self.history, race.anomaly()))
+        match mutual_race(&self.calls, is_relevant) {
+            Some(race) => Some(race.explain(self.history, race.anomaly())),
+            None => Some(self.stale_check()?.explain(self.history, Cause::CheckThenAct)),
+        }
+    }
+
+    /// Finds a write that a race fault has delayed while another handler changed what it rests on.
+    /// The write itself may have had no effect, if its handler has acted with another request.
+    fn stale_check(&self) -> Option<Race<'a>> {
+        let since = self.history.round_start(self.calls.first()?.at);
+        let events = self.history.events.iter().filter(|event| event.at >= since);
+        let fault = events.filter_map(Event::fault).find(|fault| fault.action == Action::Race)?;
+        let point = fault.call.as_ref()?;
+        let mut delayed =
+            self.calls.iter().filter(|call| !call.is_read() && point.has_operation_of(call));
+        delayed.find_map(|&write| {
+            let delay = write.at..write.executed.unwrap_or(Instant::FAR);
+            let mut others = self.calls.iter().filter(|other| {
+                other.has_effect()
+                    && delay.contains(&other.at)
+                    && other.transaction != write.transaction
+            });
+            others.find_map(|&other| {
+                Some(Race { read: read_before(&self.calls, write, other)?, other, write })
+            })
+        })
     }
 }
 

@@ -47,7 +47,8 @@ impl Fault {
         let end = other.map_or("while other handlers ran".into(), |request| {
             format!("until another handler came to its {request}")
         });
-        format!("{name} was delayed before its {request}{} {end}", limit.unwrap_or_default())
+        let side = if self.when == When::After { "after" } else { "before" };
+        format!("{name} was delayed {side} its {request}{} {end}", limit.unwrap_or_default())
     }
 
     /// Describes the fault as something that happened to an instance or a process.

@@ -119,6 +119,9 @@ pub struct Fault {
     /// Where a race stops another handler, so that the delayed one can finish first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other: Option<Box<OtherHandler>>,
+    /// Whether the next step of an entity may go to another partition while a race delays a handler.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overlaps_steps: bool,
 }
 
 /// The kind of request at which a fault fires.
@@ -241,6 +244,7 @@ impl Fault {
             record_bytes: None,
             partitions: None,
             other: None,
+            overlaps_steps: false,
         }
     }
 

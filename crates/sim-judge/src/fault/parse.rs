@@ -44,7 +44,7 @@ pub enum InvalidFault {
     Seconds,
     #[error("test.fault: state applies only to the action kill; remove it")]
     State,
-    #[error("test.fault: other applies only to the action race; remove it")]
+    #[error("test.fault: other and overlaps-steps apply only to the action race; remove them")]
     Other,
     #[error("test.fault: lag needs a topic")]
     Topic,
@@ -106,7 +106,7 @@ impl Fault {
             Err(InvalidFault::Seconds)
         } else if self.state.is_some() && self.action != Kill {
             Err(InvalidFault::State)
-        } else if self.other.is_some() && self.action != Race {
+        } else if (self.other.is_some() || self.overlaps_steps) && self.action != Race {
             Err(InvalidFault::Other)
         } else if self.topic.is_none() && self.action == Lag {
             Err(InvalidFault::Topic)
@@ -269,7 +269,7 @@ impl Fault {
             Kill => Some(Effect::Kill),
             Terminate => Some(Effect::Terminate),
             Pause => Some(self.pause()),
-            Race => is_before.then_some(Effect::Race),
+            Race => Some(Effect::Race),
             Hold => is_before.then_some(Effect::HoldOne),
             RollingReplacement => is_before.then_some(Effect::RollingReplacement),
             ScaleOutAndIn => is_before.then_some(Effect::ScaleOutAndIn),

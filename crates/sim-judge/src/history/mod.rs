@@ -183,6 +183,9 @@ pub struct DatabaseFacts {
     pub read_by_command: BTreeSet<Name>,
     /// The stores that a fault can crash.
     pub crashable: BTreeSet<Name>,
+    /// The statements without a token that have found no row, as those of an idle job do.
+    #[serde(default)]
+    pub empty_polls: BTreeSet<Operation>,
 }
 
 /// The result of sending an input from outside Kafka.

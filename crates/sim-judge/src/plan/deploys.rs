@@ -21,9 +21,6 @@ impl Planner<'_> {
         let processes = self.processes();
         let mut cases: Vec<Case> =
             processes.iter().flat_map(|process| self.deploys_of(process)).collect();
-        for process in &self.scope.upgraded {
-            cases.splice(..0, self.upgrades(process));
-        }
         if let Some(process) = processes.first() {
             let restart = Fault::without_request(BrokerRestart, process);
             cases.extend(self.under_each_load(restart, SteadyInput));
@@ -51,7 +48,7 @@ impl Planner<'_> {
 
     /// Returns the cases that go to the next version and back: in a deploy, and with inputs that
     /// one version has left unfinished.
-    fn upgrades(&self, process: &str) -> Vec<Case> {
+    pub(super) fn upgrades(&self, process: &str) -> Vec<Case> {
         let upgrade = Fault::without_request(Upgrade, process);
         let rollback = Fault::without_request(Rollback, process);
         let middle = |fault| self.at_position(fault, Position::Middle);

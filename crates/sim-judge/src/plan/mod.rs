@@ -28,7 +28,7 @@ pub use self::aim::{has_state, lets_pass, states_at_kill};
 use self::calls::{CallGroup, main_calls};
 pub use self::case::{Case, Position};
 use self::order::{Ranked, Tier};
-pub use self::races::race_at;
+pub use self::races::{may_be_reply, race_at};
 pub use self::records::Obstacle;
 pub use self::recovery::Recovery;
 pub use self::replay::{at_corresponding_calls, in_transaction};
@@ -89,9 +89,11 @@ impl Plan {
         order::demote_subsumed(&mut ranked, &loaded, !planner.main_calls.is_empty());
         ranked.extend(loaded.into_iter().map(Ranked::listed));
         ranked.extend(repeated.into_iter().map(|case| Ranked::new(Tier::Loaded, 0, case)));
+        let upgrades = scope.upgraded.iter().flat_map(|process| planner.upgrades(process));
+        ranked.extend(upgrades.map(|case| Ranked::listed(case).first_if_essential()));
         if scope.has_any(&[Class::Races]) {
-            let mut cases = planner.races(&mut plan.omitted);
-            cases.extend(planner.lags(&mut plan.omitted));
+            let mut cases = planner.lags(&mut plan.omitted);
+            cases.extend(planner.races(&mut plan.omitted));
             ranked.extend(cases.into_iter().map(|case| Ranked::listed(case).first_if_essential()));
         }
         if scope.has_any(&[Class::Crashes, Class::Outages]) {
@@ -337,8 +339,9 @@ impl<'a> Planner<'a> {
 
 /// Checks a fault of a replay file.
 pub fn validate(processes: &[&str], fault: &Fault) -> Result<(), InvalidFault> {
-    if !processes.contains(&fault.process.as_str()) {
-        return Err(InvalidFault::Process(fault.process.clone()));
+    let mut named = fault.other.iter().map(|other| &other.process).chain([&fault.process]);
+    if let Some(unknown) = named.find(|name| !processes.contains(&name.as_str())) {
+        return Err(InvalidFault::Process(unknown.clone()));
     }
     fault.parse().map(drop)
 }

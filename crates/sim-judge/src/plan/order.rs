@@ -17,7 +17,7 @@ pub struct Rank {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tier {
-    /// Kills at early commits, and races.
+    /// Kills at early commits, races and upgrades.
     First,
     Essential,
     EssentialPair,

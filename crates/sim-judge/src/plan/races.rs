@@ -86,10 +86,11 @@ impl Planner<'_> {
             let calls = all.iter().flat_map(|group| &group.calls).filter(|call| is_chosen(call));
             BTreeSet::from_iter(calls.map(|call| call.operation.clone()))
         };
-        let shared = operations(&|call| {
+        let mut shared = operations(&|call| {
             is_shared(history, call)
                 && (call.is_read() || call.operation.protocol == Protocol::Store)
         });
+        shared.extend(history.database.empty_polls.iter().cloned());
         let changes = operations(&|call| !call.is_read());
         all.retain(|group| {
             let has_same_data = |other: &Operation| is_same_data(&group.calls[0].operation, other);
@@ -98,28 +99,56 @@ impl Planner<'_> {
         all
     }
 
+    /// Returns whether a job looks for work in the data of an operation.
+    fn is_polled(&self, operation: &Operation, contended: &[CallGroup<'_>]) -> bool {
+        let polls = (contended.iter().flat_map(|group| &group.calls))
+            .filter(|call| call.returned.first().is_some_and(|input| call.has_polled(*input)));
+        let mut polls =
+            polls.map(|call| &call.operation).chain(&self.baseline.history.database.empty_polls);
+        polls.any(|poll| is_same_data(operation, poll))
+    }
+
+    /// Returns whether a handler reads shared data last, and then sends what may depend on it.
+    fn precedes_output(&self, group: &CallGroup<'_>, contended: &[CallGroup<'_>]) -> bool {
+        let history = &self.baseline.history;
+        let read = group.calls[group.calls.len() - 1];
+        let mut later = history.calls.iter().filter(|call| call.by == read.by && call.at > read.at);
+        let next = later.next();
+        let is_contended =
+            |call: &Call| contended.iter().any(|group| group.point.has_operation_of(call));
+        let mut sends =
+            history.batches.iter().filter(|batch| batch.by == read.by && batch.at > read.at);
+        let is_send_next = sends.any(|batch| next.is_none_or(|next| batch.at < next.at));
+        let is_request_next = next.is_some_and(|next| {
+            next.operation.protocol != Protocol::Store && !next.is_read() && !is_contended(next)
+        });
+        read.is_read() && !read.locks_rows && (is_send_next || is_request_next)
+    }
+
     /// Returns the requests that use shared data and follow another that does. A delay anywhere
     /// else gives an order that one of these gives too.
     fn race_points(&self) -> Vec<Point> {
         let contended = self.contended_calls();
         let has_reads = contended.iter().any(|group| group.calls[0].is_read());
         let mut statements = Vec::new();
-        let mut commits = Vec::new();
+        let mut others = Vec::new();
         let mut transactions = BTreeSet::new();
         for group in &contended {
             let first = group.calls[0];
-            let mut others = (contended.iter())
+            let mut own = (contended.iter())
                 .filter(|other| other.process == group.process && other.point != group.point);
-            let is_second = others.any(|other| {
+            let is_second = own.any(|other| {
                 follows(group, other) || (other.calls[0].is_read() && !first.is_read())
             });
-            let has_timer = (contended.iter())
-                .filter(|other| is_same_data(&first.operation, &other.calls[0].operation))
-                .flat_map(|other| &other.calls)
-                .any(|call| call.returned.first().is_some_and(|input| call.has_polled(*input)));
+            let has_timer = self.is_polled(&first.operation, &contended);
             let is_essential = !first.is_read() && group.is_recurring(self.baseline);
             if is_second {
                 statements.push(Point { fault: race_at(first), is_essential, has_timer });
+            }
+            if self.precedes_output(group, &contended) {
+                let fault = Fault { when: When::After, ..race_at(first) };
+                let is_essential = group.is_recurring(self.baseline);
+                others.push(Point { fault, is_essential, has_timer: false });
             }
             let numbers = BTreeSet::from_iter(group.calls.iter().map(|call| call.transaction));
             if has_reads
@@ -128,10 +157,10 @@ impl Planner<'_> {
                 && transactions.insert(numbers)
             {
                 let fault = Fault { request: Target::SqlCommit, ..race_at(first) };
-                commits.push(Point { fault, is_essential, has_timer: false });
+                others.push(Point { fault, is_essential, has_timer: false });
             }
         }
-        statements.extend(commits);
+        statements.extend(others);
         statements
     }
 
@@ -157,7 +186,10 @@ impl Planner<'_> {
 
     /// Returns the cases that delay one handler, and then those that delay two.
     pub(super) fn races(&self, omitted: &mut Vec<String>) -> Vec<Case> {
-        let points = self.race_points();
+        let mut points = self.race_points();
+        let overlaps_steps =
+            self.baseline.history.steps.exist() && !self.late_inputs(&mut Vec::new()).is_empty();
+        points.iter_mut().for_each(|point| point.fault.overlaps_steps = overlaps_steps);
         if points.is_empty() && !self.main_calls.is_empty() {
             omitted.push(
                 "races, because no handler was seen to use shared data in two requests".into(),
@@ -185,7 +217,7 @@ impl Planner<'_> {
             }
         }
         let pairs = points.iter().flat_map(|first| {
-            points.iter().filter_map(|second| {
+            points.iter().filter(|second| second.fault.when == When::Before).filter_map(|second| {
                 let Fault { process, request, call, .. } = second.fault.clone();
                 let other = Some(OtherHandler { process, request, call: call? }.into());
                 Some(Fault { other, ..first.fault.clone() })
@@ -275,7 +307,7 @@ impl Planner<'_> {
 }
 
 /// Returns whether the application had told another system of one input before the next was sent.
-fn may_be_reply(earlier: &Trace, later: &Trace) -> bool {
+pub fn may_be_reply(earlier: &Trace, later: &Trace) -> bool {
     let routes = earlier.rows.iter().filter(|(place, _)| matches!(place, Destination::Route(_)));
     let calls = routes.flat_map(|(_, rows)| rows.seen.iter().copied());
     earlier.outputs().map(|record| record.at).chain(calls).any(|at| at <= later.written)

@@ -146,6 +146,8 @@ impl Connection {
             if index.is_none() && (call.has_tokens() || has_rows || call.failure.is_some()) {
                 *index = Some(state.calls);
                 state.calls += 1;
+            } else if index.is_none() && call.rows == Some(0) {
+                state.empty_polls.insert(call.operation.clone());
             }
             if let Some(index) = *index {
                 state.deduplicate(&mut call.sent);

@@ -61,6 +61,7 @@ pub struct State {
     pub usage: BTreeMap<Name, Usage>,
     /// The stores that a command such as `--check` has read.
     pub read_by_command: BTreeSet<Name>,
+    pub empty_polls: BTreeSet<Operation>,
     /// The calls that are new or have changed, by their index in the history.
     pub changed: BTreeMap<usize, Call>,
     /// The number of requests with tokens that wait for their server.

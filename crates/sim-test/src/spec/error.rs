@@ -62,7 +62,8 @@ pub enum SpecError {
     #[error("port: a fixed port allows only one process with one instance")]
     SharedPort,
     #[error(
-        "upgrade: with several processes, put it in the [[test.process]] table of each one that changes"
+        "upgrade: it must belong to one of the test's processes; put it in the [[test.process]] \
+         table of each that changes, and in [test] only if the test has a single command"
     )]
     UpgradeProcess,
     #[error("upgrade: the command is empty; give the command that starts the next version")]

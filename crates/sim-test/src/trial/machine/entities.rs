@@ -12,6 +12,7 @@ use crate::history::{
     Observation, Record, StepEvent, StepResult, Submission, Trace, describe_duration,
 };
 use crate::inputs::{Captures, Input, StepId, entity_number};
+use crate::plan::may_be_reply;
 use crate::source::{StepDone, Task};
 use crate::spec::{EntityStep, StepAction};
 use crate::trial::Fatal;
@@ -59,6 +60,8 @@ pub struct Entities {
     next_scan: Instant,
     /// Whether any entity is in a `wait` step.
     pub are_waiting: bool,
+    /// Whether a race delays a handler, for which a record in another partition need not wait.
+    pub may_overlap: bool,
 }
 
 impl Entities {
@@ -279,6 +282,20 @@ impl<'a> App<'a> {
             && traces[inputs.start].partition == traces[inputs.end].partition
     }
 
+    /// Returns whether the next record can be handled at the same time as that of the current step.
+    fn can_overlap(&self, entity: &Entity) -> bool {
+        let next = self.inputs_of(entity).end;
+        let Some(baseline) = self.baseline.filter(|_| !self.inputs_of(entity).is_empty()) else {
+            return false;
+        };
+        let normal = |input: usize| &baseline.history.inputs[input % baseline.count()];
+        let current = &self.history.inputs[next - 1];
+        current.submission.is_none()
+            && !current.fetches.is_empty()
+            && current.partition != self.history.inputs[next].partition
+            && !may_be_reply(normal(next - 1), normal(next))
+    }
+
     fn is_delivered(&mut self, entity: &mut Entity) -> bool {
         let [_, next, ..] = self.steps_of(entity) else { return true };
         let history = &self.history;
@@ -299,6 +316,9 @@ impl<'a> App<'a> {
             || history.unreadable.range(sent.clone()).next().is_some()
         {
             return false;
+        }
+        if self.entities.may_overlap && is_record && self.can_overlap(entity) {
+            return true;
         }
         let Some(since) = traces.first().map(|trace| trace.written) else { return true };
         if self.is_ordered_by_kafka(entity, next)

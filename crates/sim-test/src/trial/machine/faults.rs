@@ -245,14 +245,19 @@ impl<'a> Faults<'a> {
         }
     }
 
+    /// Returns whether a fault waits until the earlier ones are over, and all instances run.
+    fn awaits_instances(&self, next: &Injection) -> bool {
+        !next.is_armed
+            && (next.is_race() || self.fired().any(|fault| fault.action == Action::Upgrade))
+    }
+
     /// Arms the first fault that has not fired, if it has enough inputs with the `upcoming` ones.
     pub fn arm(&mut self, app: &mut App<'_>, upcoming: usize) {
         let Some(next @ Injection { fault, is_armed: false, .. }) = self.pending() else { return };
         if fault.trigger.call().is_some() && next.is_pause() && self.is_joining() {
             return;
         }
-        let is_in_upgrade = self.fired().any(|fault| fault.action == Action::Upgrade);
-        if (next.is_race() || is_in_upgrade) && (self.is_active() || !app.have_all_started()) {
+        if self.awaits_instances(next) && (self.is_active() || !app.have_all_started()) {
             return;
         }
         let is_format = is_load(next) && !next.planned.action.is_workload();
@@ -317,9 +322,12 @@ impl<'a> Faults<'a> {
         Ok(!(is_awaited || self.is_active() || wants_input))
     }
 
-    /// Returns whether a race takes the place of the ordinary bursts.
+    /// Returns whether a race, or the wait for an instance, takes the place of the ordinary bursts.
     fn feed_race(&mut self, app: &mut App<'_>, left: usize) -> Result<bool, Fatal> {
-        if self.pending().is_some_and(|next| next.is_race() && !next.is_armed) && self.is_active() {
+        // New inputs would hide that an instance never starts.
+        if let Some(next) = self.pending().filter(|next| self.awaits_instances(next))
+            && if self.is_active() { next.is_race() } else { !app.have_all_started() }
+        {
             return Ok(true);
         }
         let race = self.injections.iter_mut().find(|fault| fault.is_race() && fault.is_active());

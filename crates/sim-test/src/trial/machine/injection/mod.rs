@@ -286,7 +286,12 @@ impl Injection {
             Step::AllowStart => app.supervisor.keep_down(instance.process(), self.since),
             Step::CloseIdle => app.actions.push(Action::CloseIdle(IDLE_TIMEOUT)),
             Step::Records(fault) => return app.advance_record_fault(*fault, self.since),
-            Step::Race => return self.advance_race(app, victim),
+            Step::Race => {
+                let is_over = self.advance_race(app, victim);
+                app.entities.may_overlap =
+                    !is_over && self.planned.overlaps_steps && self.race.is_delaying();
+                return is_over;
+            }
             Step::BeginLag => {
                 let Fault { topic, partition, .. } = self.planned.clone();
                 let topic = topic.unwrap_or_default();
@@ -294,7 +299,7 @@ impl Injection {
             }
             Step::EndLag => match app.records.lag.take().filter(|lag| !lag.withheld.is_empty()) {
                 Some(lag) => app.send(lag.withheld),
-                None => self.miss = Some(Miss::NoChange),
+                None => self.miss = Some(Miss::NoLateInput),
             },
             Step::ChangeVersion => {
                 self.miss =

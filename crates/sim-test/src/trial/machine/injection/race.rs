@@ -78,6 +78,10 @@ fn may_meet_later_inputs(history: &History, victim: &Victim) -> bool {
 }
 
 impl Race {
+    pub const fn is_delaying(&self) -> bool {
+        matches!(self.phase, Phase::Delaying(_))
+    }
+
     fn enter(&mut self, app: &App<'_>, phase: Phase) {
         self.phase = phase;
         self.phase_since = app.clock.start_wait();
