@@ -97,7 +97,7 @@ fn may_depend_on(read: &Call, write: &Call) -> bool {
         && read.inputs.iter().any(|input| write.inputs.contains(input))
 }
 
-/// Returns the last read without a lock that the handler of a write has made of what `other` writes.
+/// Returns the last read without a lock, by the handler of `write`, of what `other` writes.
 fn read_before<'a>(calls: &[&'a Call], write: &Call, other: &Call) -> Option<&'a Call> {
     let reads = calls.iter().copied().filter(|read| {
         read.is_read()

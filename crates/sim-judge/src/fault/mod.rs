@@ -119,7 +119,7 @@ pub struct Fault {
     /// Where a race stops another handler, so that the delayed one can finish first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other: Option<Box<OtherHandler>>,
-    /// Whether the next step of an entity may go to another partition while a race delays a handler.
+    /// Whether the next step of an entity may go to another partition while a handler is delayed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overlaps_steps: bool,
 }
