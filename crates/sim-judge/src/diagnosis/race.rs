@@ -88,7 +88,8 @@ fn first_race<'a>(
     })
 }
 
-/// Returns whether a write may change what a read has returned. The paths of an API say little.
+/// Returns whether a write may change what a read has returned. For an API, the paths may
+/// differ, so the inputs are compared instead.
 fn may_depend_on(read: &Call, write: &Call) -> bool {
     if read.operation.protocol == Protocol::Store {
         return read.may_conflict_with(write);

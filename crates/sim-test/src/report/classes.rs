@@ -255,7 +255,7 @@ impl ClassTable {
         text
     }
 
-    /// Scripts may rely on the positions of the classes, so the latest comes last.
+    /// Scripts may rely on the positions of the classes, so `races` comes last.
     pub fn json(&self) -> Value {
         let mut summaries = Vec::from_iter(&self.summaries);
         summaries.sort_by_key(|summary| summary.class == Class::Races);

@@ -1,4 +1,4 @@
-//! Replaces the faults that have shown a race by luck with one that brings its order about.
+//! Replaces faults that have triggered a race by chance with a fault that forces the same order.
 
 use super::{Attempt, CONFIRMING, REDUCING, Suspect};
 use crate::baseline::Baseline;

@@ -155,7 +155,8 @@ impl App<'_> {
         count > 0 && self.write(count).is_ok()
     }
 
-    /// Writes a record for retention to delete to each partition. It is no input, so it is no loss.
+    /// Writes one record to each partition for retention to delete. These records are not inputs,
+    /// so they do not count as lost.
     fn write_superseded(&mut self) -> bool {
         let Ok(first) = self.inputs.get(0) else { return false };
         let partitions = self.input_partitions().into_iter();

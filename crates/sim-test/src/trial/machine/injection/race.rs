@@ -43,7 +43,7 @@ pub struct Race {
     phase_since: WaitStart,
     /// The number of handlers that were released.
     released: u64,
-    /// The number of inputs that it has asked for in this phase.
+    /// The number of inputs that were requested in this phase.
     inputs: usize,
     pub wants_input: bool,
     /// The handler at the first and at the second point, until the next step takes it.
@@ -97,7 +97,7 @@ impl Race {
         }
     }
 
-    /// Asks for an input if one is due. Returns whether further ones may follow.
+    /// Requests an input if one is due. Returns whether more inputs may follow.
     fn feed(&mut self, app: &App<'_>) -> bool {
         if self.inputs < MAX_INPUTS && app.is_at_rest(self.quiet_since, HANDLER_TIME) {
             self.inputs += 1;
