@@ -65,21 +65,14 @@ impl Entity<'_> {
     /// Finds an input that has overtaken an earlier one, if nothing but a lag has disturbed them.
     pub fn overtaking(&self) -> Option<Explanation> {
         let history = self.history;
-        let since = history.round_start(history.inputs[*self.inputs.first()?].written);
-        let until = history.round_starts.iter().find(|start| **start > since);
-        let events = (history.events.iter())
-            .filter(|event| event.at >= since && until.is_none_or(|until| event.at < *until));
+        let events = history.events_of_round_at(history.inputs[*self.inputs.first()?].written);
         let faults = Vec::from_iter(events.filter_map(|event| event.disruption()));
         let [lag] = faults[..] else { return None };
         if lag.action != Action::Lag || self.inputs.iter().any(|input| history.is_disturbed(*input))
         {
             return None;
         }
-        let is_late = |input: &usize| {
-            let partition = &history.inputs[*input].partition;
-            lag.topic.as_deref() == Some(&*partition.topic)
-                && lag.partition.is_none_or(|index| index == partition.index)
-        };
+        let is_late = |input: &usize| lag.is_lag_of(&history.inputs[*input].partition);
         self.inputs.iter().filter(|input| is_late(input)).find_map(|&late| {
             let arrival = first_fetch(history, late)?;
             let mut others = self
@@ -168,19 +161,20 @@ fn early_calls(history: &History, input: usize) -> Vec<&Call> {
     calls.filter(|call| call.rows == Some(0) && call.executed < written).collect()
 }
 
+struct Overtaken<'a> {
+    partner: usize,
+    early_call: &'a Call,
+}
+
 /// Returns the partner of an input and a call that came too early for it, unless a delivered copy
 /// of the input has as many such calls.
-fn overtaken<'a>(
-    history: &'a History,
-    input: usize,
-    copy: Delivered<'_>,
-) -> Option<(usize, &'a Call)> {
+fn overtaken<'a>(history: &'a History, input: usize, copy: Delivered<'_>) -> Option<Overtaken<'a>> {
     let usual = copy.partner()?;
     let partner =
         (input + usual).checked_sub(copy.input).filter(|at| *at < history.inputs.len())?;
     let calls = early_calls(history, partner);
     let last = *calls.last().filter(|_| calls.len() > early_calls(copy.history, usual).len())?;
-    Some((partner, last))
+    Some(Overtaken { partner, early_call: last })
 }
 
 /// Explains a missing output in a run without faults, if a reader came before a commit, or an input
@@ -194,7 +188,7 @@ pub fn diagnose_race_without_faults(
     let mut inputs = vec![input];
     let mut lag = None;
     let explanation = commit_race(history, input).or_else(|| {
-        let (partner, call) = overtaken(history, input, copy)?;
+        let Overtaken { partner, early_call: call } = overtaken(history, input, copy)?;
         let topic = Some(history.inputs[partner].partition.topic.to_string());
         inputs.push(partner);
         lag = Some(Fault { topic, ..Fault::without_request(Action::Lag, call.by.process()) });

@@ -231,12 +231,13 @@ impl<'a> Entity<'a> {
     /// Finds a write that a race fault has delayed while another handler changed what it rests on.
     /// The write itself may have had no effect, if its handler has acted with another request.
     fn stale_check(&self) -> Option<Race<'a>> {
-        let since = self.history.round_start(self.calls.first()?.at);
-        let events = self.history.events.iter().filter(|event| event.at >= since);
-        let fault = events.filter_map(Event::fault).find(|fault| fault.action == Action::Race)?;
-        let point = fault.call.as_ref()?;
-        let mut delayed =
-            self.calls.iter().filter(|call| !call.is_read() && point.has_operation_of(call));
+        let mut delayed = self.calls.iter().filter(|call| {
+            let faults = self.history.events_of_round_at(call.at).filter_map(Event::fault);
+            let mut points = faults
+                .filter(|fault| fault.action == Action::Race)
+                .filter_map(|fault| fault.call.as_ref());
+            !call.is_read() && points.any(|point| point.has_operation_of(call))
+        });
         delayed.find_map(|&write| {
             let delay = write.at..write.executed.unwrap_or(Instant::FAR);
             let mut others = self.calls.iter().filter(|other| {

@@ -547,6 +547,11 @@ impl History {
         self.round_starts.iter().copied().rfind(|start| *start <= at).unwrap_or(Instant::ZERO)
     }
 
+    pub fn events_of_round_at(&self, at: Instant) -> impl Iterator<Item = &Event> {
+        let start = self.round_start(at);
+        self.events.iter().filter(move |event| self.round_start(event.at) == start)
+    }
+
     /// Returns whether an instance has started with the command of `upgrade`.
     pub fn is_upgraded(&self, instance: &Instance) -> bool {
         let earlier = self.events.iter().take_while(|event| event.instance != *instance);

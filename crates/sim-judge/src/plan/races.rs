@@ -187,8 +187,9 @@ impl Planner<'_> {
     /// Returns the cases that delay one handler, and then those that delay two.
     pub(super) fn races(&self, omitted: &mut Vec<String>) -> Vec<Case> {
         let mut points = self.race_points();
-        let overlaps_steps =
-            self.baseline.history.steps.exist() && !self.late_inputs(&mut Vec::new()).is_empty();
+        let overlaps_steps = self.baseline.history.steps.exist()
+            && !self.depends_on_order()
+            && !self.late_inputs(&mut Vec::new()).is_empty();
         points.iter_mut().for_each(|point| point.fault.overlaps_steps = overlaps_steps);
         if points.is_empty() && !self.main_calls.is_empty() {
             omitted.push(
@@ -228,15 +229,17 @@ impl Planner<'_> {
         cases
     }
 
+    fn depends_on_order(&self) -> bool {
+        self.baseline.has_windows() || self.baseline.content.is_stateful()
+    }
+
     /// Returns the cases in which the records of one topic or partition come late.
     pub(super) fn lags(&self, omitted: &mut Vec<String>) -> Vec<Case> {
         let timing = self.baseline.timing;
         let seconds = Some((MIN_LAG + timing.gap + timing.commit_delay * 2).as_secs());
         let mut faults = self.late_inputs(omitted);
         faults.extend(self.late_fetches());
-        if !faults.is_empty()
-            && (self.baseline.has_windows() || self.baseline.content.is_stateful())
-        {
+        if !faults.is_empty() && self.depends_on_order() {
             omitted.push("lag, because windows and running totals depend on the order".into());
             return Vec::new();
         }

@@ -64,7 +64,7 @@ pub trait Cluster {
     fn write(&mut self, records: &[Input]);
 
     /// Begins to delete the records that some partitions have. That counts as writing.
-    fn delete_records(&mut self, _partitions: Vec<Partition>) {}
+    fn delete_records(&mut self, partitions: Vec<Partition>);
 
     fn is_writing(&self) -> bool;
 

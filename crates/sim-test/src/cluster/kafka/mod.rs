@@ -399,6 +399,10 @@ impl Cluster for KafkaCluster<'_> {
         self.attempt(Self::feed);
     }
 
+    fn delete_records(&mut self, _: Vec<Partition>) {
+        unreachable!("a test with a real cluster refuses the action `retention`");
+    }
+
     fn is_writing(&self) -> bool {
         !self.recorder.producer.is_done()
     }

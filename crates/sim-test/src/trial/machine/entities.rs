@@ -304,7 +304,11 @@ impl<'a> App<'a> {
         let is_record = matches!(next.action, StepAction::Record);
         let is_overtaken = |trace: &Trace| {
             is_record
-                && self.records.lag.as_ref().is_some_and(|lag| lag.applies_to(&trace.partition))
+                && self
+                    .records
+                    .lag
+                    .as_ref()
+                    .is_some_and(|lag| lag.fault.is_lag_of(&trace.partition))
         };
         if !traces.is_empty() && traces.iter().all(is_overtaken) {
             return true;

@@ -325,9 +325,11 @@ impl<'a> Faults<'a> {
     /// Returns whether a race, or the wait for an instance, takes the place of the ordinary bursts.
     fn feed_race(&mut self, app: &mut App<'_>, left: usize) -> Result<bool, Fatal> {
         // New inputs would hide that an instance never starts.
-        if let Some(next) = self.pending().filter(|next| self.awaits_instances(next))
-            && if self.is_active() { next.is_race() } else { !app.have_all_started() }
-        {
+        let next = self.pending().filter(|next| self.awaits_instances(next));
+        let is_starting = next.is_some_and(|next| {
+            if self.is_active() { next.is_race() } else { !app.have_all_started() }
+        });
+        if is_starting {
             return Ok(true);
         }
         let race = self.injections.iter_mut().find(|fault| fault.is_race() && fault.is_active());

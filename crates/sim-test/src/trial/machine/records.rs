@@ -9,7 +9,7 @@ use seedlog_sim_live::Control;
 use super::app::App;
 use super::downtime::{Change, Downtime};
 use crate::baseline::Baseline;
-use crate::fault::RecordFault;
+use crate::fault::{Fault, RecordFault};
 use crate::history::{ExtraKind, ExtraRecord, Partition};
 use crate::inputs::{BatchFormat, Defect, Input, MAX_PADDED_BYTES, RecordKind};
 use crate::plan::Obstacle;
@@ -48,16 +48,8 @@ struct Changes {
 
 /// Keeps the inputs of a topic or a partition back.
 pub struct Lag {
-    pub topic: String,
-    pub partition: Option<i32>,
+    pub fault: Fault,
     pub withheld: Vec<Input>,
-}
-
-impl Lag {
-    pub fn applies_to(&self, partition: &Partition) -> bool {
-        *partition.topic == *self.topic
-            && self.partition.is_none_or(|index| index == partition.index)
-    }
 }
 
 #[derive(Default)]
@@ -198,8 +190,9 @@ impl App<'_> {
         }
         self.add_extra_records(&records);
         if let Some(mut lag) = self.records.lag.take() {
-            let late =
-                Vec::from_iter(records.extract_if(.., |record| lag.applies_to(&record.partition)));
+            let late = Vec::from_iter(
+                records.extract_if(.., |record| lag.fault.is_lag_of(&record.partition)),
+            );
             lag.withheld.extend(late);
             self.records.lag = Some(lag);
         }

@@ -293,9 +293,7 @@ impl Injection {
                 return is_over;
             }
             Step::BeginLag => {
-                let Fault { topic, partition, .. } = self.planned.clone();
-                let topic = topic.unwrap_or_default();
-                app.records.lag = Some(Lag { topic, partition, withheld: Vec::new() });
+                app.records.lag = Some(Lag { fault: self.planned.clone(), withheld: Vec::new() });
             }
             Step::EndLag => match app.records.lag.take().filter(|lag| !lag.withheld.is_empty()) {
                 Some(lag) => app.send(lag.withheld),
