@@ -50,12 +50,29 @@ def plan(bugs: list[Bug], forms: Sequence[str]) -> list[Run]:
     return list(runs.values())
 
 
-def execute(run: Run, sim: Path, commit: str) -> Outcome:
-    """Runs in a copy of the programs, so that its replay files keep working."""
-    if not shutil.which(run.bugs[0].needs, path=SEARCH_PATH):
-        raise ReportError(f"{run.bugs[0].needs} is missing: install it, or add it to PATH")
+def install(bug: Bug, form: str, directory: Path) -> None:
+    packages = [package.replace("{version}", bug.version(form)) for package in bug.packages]
+    command = [f"{DIRECTORY}/install", bug.release(form), f"released/{bug.program}", *packages]
+    if subprocess.call(command, cwd=directory, env=os.environ | {"PATH": SEARCH_PATH}):
+        raise ReportError(f"cannot install {' '.join(packages)}")
+
+
+def execute(run: Run, sim: Path, commit: str) -> Outcome | None:
+    """Runs in a copy of the programs, so that its replay files keep working.
+
+    Returns None for a fixed release if the affected one has left no failure to replay.
+    """
+    bug = run.bugs[0]
+    if not shutil.which(bug.needs, path=SEARCH_PATH):
+        raise ReportError(f"{bug.needs} is missing: install it, or add it to PATH")
     logs = Path(tempfile.mkdtemp(prefix=f"{run.name}-{time.strftime('%m%d-%H%M')}-", dir=WORK))
+    replay = logs / bug.replay
+    if bug.is_replay(run.form) and not replay.exists():
+        logs.rmdir()
+        return None
     shutil.copytree(DIRECTORY / "programs", logs, dirs_exist_ok=True)
+    if bug.packages:
+        install(bug, run.form, logs)
     with (logs / "stderr.log").open("w") as stderr:
         process = subprocess.run(
             [sim, "test", "--json", *shlex.split(run.command)],
@@ -70,6 +87,11 @@ def execute(run: Run, sim: Path, commit: str) -> Outcome:
     (logs / "result.json").write_bytes(process.stdout)
     result = json.loads(process.stdout)
     (logs / "result.txt").write_text(result["text"])
+    if bug.packages and run.form == "buggy":
+        replay.parent.mkdir(exist_ok=True)
+        replay.unlink(missing_ok=True)
+        if result.get("replay"):
+            shutil.copy(logs / result["replay"], replay)
     return Outcome(
         command=run.command,
         commit=commit,
@@ -103,6 +125,8 @@ def run_all(runs: list[Run], jobs: int) -> bool:
                 print(f"{run.name}: {error}", file=sys.stderr)
                 is_complete = False
                 continue
+            if outcome is None:
+                continue
             for bug in run.bugs:
                 store(RESULTS, bug, run.form, outcome)
             print(f"{run.name}: {describe(outcome)}: {outcome.summary}", flush=True)
@@ -114,7 +138,7 @@ def run_all(runs: list[Run], jobs: int) -> bool:
 def parse_arguments(bugs: list[Bug]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="scripts/bug-report", description=__doc__)
     add = parser.add_argument
-    add("names", nargs="*", metavar="NAME", help="an ID, independent or known (default: all)")
+    add("names", nargs="*", metavar="NAME", help="an ID or a set (default: all)")
     add("--form", choices=FORMS, help="run only this form")
     add("--jobs", metavar="N", type=int, default=1, help="the number of tests at a time")
     add("--render", action="store_true", help="only write the report from the stored results")
@@ -136,7 +160,10 @@ def main() -> int:
         names = set(arguments.names)
         chosen = [bug for bug in bugs if not names or names & {bug.id, bug.group}]
         forms = [arguments.form] if arguments.form else FORMS
-        is_complete = run_all(plan(chosen, forms), arguments.jobs)
+        runs = plan(chosen, forms)
+        # A fixed release replays the failure of the affected one, so it must wait for that.
+        for form in forms:
+            is_complete &= run_all([run for run in runs if run.form == form], arguments.jobs)
     text = render(bugs, read_results(RESULTS))
     if not arguments.check:
         REPORT.write_text(text)

@@ -23,15 +23,37 @@ class Bug:
     year: int
     software: str
     kind: str
-    releases: str
     command: str
     cause: str
+    releases: str = ""
     buggy: str = "buggy"
     note: str = ""
     needs: str = "python"
+    program: str = ""
+    packages: list[str] = field(default_factory=list)
+    affected: str = ""
+    fixed: str = ""
+
+    @property
+    def replay(self) -> str:
+        """Where the failure of the affected release is kept, relative to the directory of a run."""
+        return f"../replays/{self.id}.toml"
+
+    def version(self, form: str) -> str:
+        return self.affected if form == "buggy" else self.fixed
+
+    def release(self, form: str) -> str:
+        """Returns where a release is installed, relative to the directory of a run."""
+        return f"../releases/{self.id}-{self.version(form)}"
+
+    def is_replay(self, form: str) -> bool:
+        return bool(self.packages) and form == "fixed"
 
     def command_for(self, form: str) -> str:
-        return self.command.replace("{form}", self.buggy if form == "buggy" else form)
+        command = self.command.replace("{form}", self.buggy if form == "buggy" else form)
+        if self.is_replay(form):
+            command = f"--replay {self.replay} -- {command.partition(' -- ')[2]}"
+        return command.replace("{release}", self.release(form))
 
 
 @dataclass(frozen=True)

@@ -9,11 +9,15 @@ INTRODUCTION = """\
 Each bug has [a program](../examples/reported-bugs/README.md) with a buggy and a fixed form, and one
 command line for both. It is *caught* only if the buggy form fails and the fixed form holds.
 A re-creation has the reported logic, so its result is not a test of the original software.
+Only a first attempt estimates how many other bugs the test finds.
 """
 GROUPS = {
-    "independent": "These were [selected by symptom](../examples/reported-bugs/SELECTION.md), and "
-    "were not used to design the faults before the first attempt.\n"
-    "Only that attempt estimates how many other bugs the test finds.",
+    "released": "These were [selected by symptom](../examples/reported-bugs/SELECTION.md), and run "
+    "on the real releases.\n"
+    "The buggy form is a search on the affected release. The fixed form replays its failure on the "
+    "release with the fix.",
+    "independent": "These re-creations were also selected by symptom, and were not used to design "
+    "the faults before the first attempt.",
     "known": "These were used to design the faults.",
 }
 
@@ -61,10 +65,12 @@ def table(bugs: list[Bug], results: dict[str, Result]) -> str:
 
 
 def details(bug: Bug) -> list[str]:
+    packages = ", ".join(f"`{package}`" for package in bug.packages)
+    releases = bug.releases or f"{packages}, with the versions {bug.affected} and {bug.fixed}"
     return [
         f"### {bug.id}",
         f"{bug.cause} ([source]({bug.link}))",
-        f"Tested: {bug.releases}. {bug.note}".rstrip(),
+        f"Tested: {releases}. {bug.note}".rstrip(),
         f"```text\nsim test {bug.command_for('buggy')}\n```",
     ]
 

@@ -45,5 +45,12 @@ def test_identical_command_lines_run_once() -> None:
     assert [run.bugs for run in plan([BUG, other], FORMS)] == [[BUG], [other], [BUG, other]]
 
 
+def test_a_fixed_release_replays_the_failure_of_the_affected_one() -> None:
+    command = "--input orders -- {release}/service"
+    bug = replace(BUG, id="a", command=command, packages=["a@{version}"], affected="1", fixed="2")
+    assert bug.command_for("buggy") == "--input orders -- ../releases/a-1/service"
+    assert bug.command_for("fixed") == "--replay ../replays/a.toml -- ../releases/a-2/service"
+
+
 def test_the_report_is_up_to_date() -> None:
     assert REPORT.read_text() == render(read_bugs(), read_results(RESULTS))
