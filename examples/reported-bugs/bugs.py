@@ -28,6 +28,7 @@ class Bug:
     releases: str = ""
     buggy: str = "buggy"
     note: str = ""
+    is_other_failure: bool = False
     needs: str = "python"
     program: str = ""
     packages: list[str] = field(default_factory=list)
@@ -104,7 +105,7 @@ def store(path: Path, bug: Bug, form: str, outcome: Outcome) -> None:
         temporary.replace(path)
 
 
-def status(attempt: Attempt) -> str:
+def status(attempt: Attempt, is_other_failure: bool = False) -> str:
     verdicts = {form: outcome.verdict for form, outcome in attempt.items()}
     if not verdicts:
         return "not run"
@@ -113,5 +114,5 @@ def status(attempt: Attempt) -> str:
     if verdicts.get("buggy") == "held":
         return "missed"
     if verdicts == {"buggy": "violated", "fixed": "held"}:
-        return "caught"
+        return "another bug" if is_other_failure else "caught"
     return "undecided" if "undecided" in verdicts.values() else "incomplete"

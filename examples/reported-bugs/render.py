@@ -51,11 +51,12 @@ def table(bugs: list[Bug], results: dict[str, Result]) -> str:
     for bug in bugs:
         result = results.get(bug.id, Result())
         attempt = current(bug, result)
-        caught_first += status(result.first) == "caught"
-        caught_now += status(attempt) == "caught"
-        unfinished += status(result.first) in ("not run", "incomplete")
-        cells = [f"[{bug.id}](#{bug.id})", str(bug.year), bug.software, bug.kind]
-        cells += [status(result.first), status(attempt)]
+        first = status(result.first, bug.is_other_failure)
+        now = status(attempt, bug.is_other_failure)
+        caught_first += first == "caught"
+        caught_now += now == "caught"
+        unfinished += first in ("not run", "incomplete")
+        cells = [f"[{bug.id}](#{bug.id})", str(bug.year), bug.software, bug.kind, first, now]
         cells += [describe(attempt.get(form)) for form in FORMS]
         rows.append(f"| {' | '.join(cells)} |")
     total = f"Caught: **{caught_first} of {len(bugs)}** at the first attempt, and {caught_now} now."

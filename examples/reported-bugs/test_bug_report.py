@@ -40,6 +40,12 @@ def test_another_command_line_invalidates_only_the_current_result() -> None:
     assert "| caught | not run |" in render([replace(BUG, command="other")], results)
 
 
+def test_another_bug_does_not_count() -> None:
+    caught = attempt(buggy="violated", fixed="held")
+    text = render([replace(BUG, is_other_failure=True)], {BUG.id: Result(caught, caught)})
+    assert "**0 of 1**" in text
+
+
 def test_identical_command_lines_run_once() -> None:
     other = replace(BUG, id="other", buggy="other")
     assert [run.bugs for run in plan([BUG, other], FORMS)] == [[BUG], [other], [BUG, other]]
