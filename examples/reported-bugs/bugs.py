@@ -3,6 +3,7 @@
 import fcntl
 import json
 import tomllib
+from collections.abc import Collection
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
@@ -28,7 +29,7 @@ class Bug:
     releases: str = ""
     buggy: str = "buggy"
     note: str = ""
-    is_other_failure: bool = False
+    other_bug_at: list[str] = field(default_factory=list)
     needs: str = "python"
     program: str = ""
     packages: list[str] = field(default_factory=list)
@@ -105,14 +106,16 @@ def store(path: Path, bug: Bug, form: str, outcome: Outcome) -> None:
         temporary.replace(path)
 
 
-def status(attempt: Attempt, is_other_failure: bool = False) -> str:
+def status(attempt: Attempt, other_bug_at: Collection[str] = ()) -> str:
     verdicts = {form: outcome.verdict for form, outcome in attempt.items()}
     if not verdicts:
         return "not run"
+    if "buggy" in attempt and attempt["buggy"].commit in other_bug_at:
+        return "another bug"
     if verdicts.get("fixed") == "violated":
         return "the fix fails"
     if verdicts.get("buggy") == "held":
         return "missed"
     if verdicts == {"buggy": "violated", "fixed": "held"}:
-        return "another bug" if is_other_failure else "caught"
+        return "caught"
     return "undecided" if "undecided" in verdicts.values() else "incomplete"

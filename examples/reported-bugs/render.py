@@ -6,8 +6,9 @@ INTRODUCTION = """\
 # Reported bugs under `sim test`
 
 `scripts/bug-report` writes this file from [the results](reported-bugs.json).
-Each bug has [a program](../examples/reported-bugs/README.md) with a buggy and a fixed form, and one
-command line for both. It is *caught* only if the buggy form fails and the fixed form holds.
+Each bug has [a program](../examples/reported-bugs/README.md) with a buggy and a fixed form.
+It is *caught* only if the buggy form fails with the reported bug, and the fixed form holds.
+*Another bug* means that the search stopped at a different failure.
 A re-creation has the reported logic, so its result is not a test of the original software.
 Only a first attempt estimates how many other bugs the test finds.
 """
@@ -15,9 +16,10 @@ GROUPS = {
     "released": "These were [selected by symptom](../examples/reported-bugs/SELECTION.md), and run "
     "on the real releases.\n"
     "The buggy form is a search on the affected release. The fixed form replays its failure on the "
-    "release with the fix.",
+    "release with the fix.\n"
+    "No trigger was run by hand, so a miss does not show that the program can reach its bug.",
     "independent": "These re-creations were also selected by symptom, and were not used to design "
-    "the faults before the first attempt.",
+    "the faults before the first attempt. Both forms have the same command line.",
     "known": "These were used to design the faults.",
 }
 
@@ -51,8 +53,8 @@ def table(bugs: list[Bug], results: dict[str, Result]) -> str:
     for bug in bugs:
         result = results.get(bug.id, Result())
         attempt = current(bug, result)
-        first = status(result.first, bug.is_other_failure)
-        now = status(attempt, bug.is_other_failure)
+        first = status(result.first, bug.other_bug_at)
+        now = status(attempt, bug.other_bug_at)
         caught_first += first == "caught"
         caught_now += now == "caught"
         unfinished += first in ("not run", "incomplete")
@@ -66,8 +68,8 @@ def table(bugs: list[Bug], results: dict[str, Result]) -> str:
 
 
 def details(bug: Bug) -> list[str]:
-    packages = ", ".join(f"`{package}`" for package in bug.packages)
-    releases = bug.releases or f"{packages}, with the versions {bug.affected} and {bug.fixed}"
+    packages = ", ".join(f"`{name.format(version=bug.affected)}`" for name in bug.packages)
+    releases = bug.releases or f"{packages}, and version {bug.fixed} with the fix"
     return [
         f"### {bug.id}",
         f"{bug.cause} ([source]({bug.link}))",

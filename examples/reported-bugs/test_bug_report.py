@@ -42,7 +42,7 @@ def test_another_command_line_invalidates_only_the_current_result() -> None:
 
 def test_another_bug_does_not_count() -> None:
     caught = attempt(buggy="violated", fixed="held")
-    text = render([replace(BUG, is_other_failure=True)], {BUG.id: Result(caught, caught)})
+    text = render([replace(BUG, other_bug_at=["0000000"])], {BUG.id: Result(caught, caught)})
     assert "**0 of 1**" in text
 
 
