@@ -1,5 +1,7 @@
 """Runs the replay files and the search, and reports their results. action.yml has the inputs."""
 
+from __future__ import annotations
+
 import glob
 import html
 import json
@@ -22,6 +24,8 @@ EXIT_CODES = {"violated": 1, "error": 2, "undecided": 3, "held": 0}
 SUMMARY_BYTES = 1_000_000
 REPORT_CHARACTERS = 20_000
 ERROR_LINES = 30
+# Ubuntu 24.04 sets it to 1, which keeps `isolate` from working.
+RESTRICTION = Path("/proc/sys/kernel/apparmor_restrict_unprivileged_userns")
 
 
 class InputError(Exception):
@@ -42,6 +46,7 @@ class Result:
     verdict: str
     summary: str
     text: str
+    place: workflow.Place | None = None
 
 
 def read_input(name: str) -> str:
@@ -89,6 +94,16 @@ def find_sim() -> str:
     return sim
 
 
+def allow_user_namespaces() -> None:
+    """Lifts Ubuntu's restriction, but only on a runner that is discarded after the job."""
+    is_disposable = os.environ.get("RUNNER_ENVIRONMENT") == "github-hosted"
+    if is_disposable and RESTRICTION.exists() and RESTRICTION.read_text().strip() == "1":
+        command = ["sudo", "-n", "sysctl", "-w", f"kernel.{RESTRICTION.name}=0"]
+        # If this fails, a test that needs namespaces says what to do.
+        if shutil.which("sudo"):
+            subprocess.run(command, check=False)
+
+
 def execute(command: list[str], output: Path) -> subprocess.CompletedProcess[str]:
     """Runs a command with stdout in a file. Logs its stderr, and returns the last lines of it."""
     last_lines: deque[str] = deque(maxlen=ERROR_LINES)
@@ -133,8 +148,11 @@ def run_test(sim: str, test: Test, reports: Path) -> Result:
     report = read_report(directory / "report.json")
     keep_files(report, directory)
     if report and EXIT_CODES.get(report["verdict"]) == process.returncode:
-        return Result(test, report["verdict"], report["summary"], report["text"])
+        place = workflow.Place(**report["place"]) if report.get("place") else None
+        return Result(test, report["verdict"], report["summary"], report["text"], place)
     summary = f"sim test exited with code {process.returncode}, without a matching verdict"
+    for last_line in process.stderr.strip().splitlines()[-1:]:
+        summary += f": {last_line}"
     return Result(test, "error", summary, process.stderr)
 
 
@@ -177,6 +195,7 @@ def main() -> int:
 
     reports = Path(tempfile.mkdtemp(prefix="seedlog-reports-", dir=os.environ["RUNNER_TEMP"]))
     workflow.set_output("reports", str(reports))
+    allow_user_namespaces()
     results = []
     for test in tests:
         with workflow.plain_log():
@@ -185,7 +204,8 @@ def main() -> int:
             if result.verdict != "error":
                 print(result.text)
         if result.verdict != "held":
-            workflow.annotate_error(f"{test.title}: {result.verdict}: {result.summary}")
+            message = f"{test.title}: {result.verdict}: {result.summary}"
+            workflow.annotate_error(message, result.place)
         results.append(result)
 
     results.sort(key=lambda result: list(EXIT_CODES).index(result.verdict))

@@ -45,6 +45,7 @@ def runner(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SEEDLOG_ACTION_SIM", "sim")
     monkeypatch.setenv("SEEDLOG_ACTION_SEARCH", "true")
     monkeypatch.setenv("SEEDLOG_ACTION_ARGS", "search")
+    monkeypatch.setattr(run, "RESTRICTION", tmp_path / "restriction")
     write_program("sim", SIM)
     prepare("search", "held", 0)
 
@@ -103,6 +104,26 @@ def test_text_of_the_application_stays_text(capsys: pytest.CaptureFixture[str]) 
     message = "search: violated: </pre><img>%250A%0D%0A::notice::x"
     assert commands == f"::error title=seedlog::{message}\n"
     assert run.inline("<a>\n\n# b") == "<code>&lt;a&gt; # b</code>"
+
+
+def test_the_place_of_a_finding_is_annotated(capsys: pytest.CaptureFixture[str]) -> None:
+    prepare("search", "violated", 1, place={"file": "a,b::c.py", "line": 7})
+    assert run.main() == 1
+    assert "::error title=seedlog,file=a%2Cb%3A%3Ac.py,line=7::search" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("environment", "value", "is_lifted"),
+    [("github-hosted", "1", True), ("github-hosted", "0", False), ("self-hosted", "1", False)],
+)
+def test_user_namespaces_are_allowed_on_a_hosted_runner(
+    environment: str, value: str, is_lifted: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("RUNNER_ENVIRONMENT", environment)
+    run.RESTRICTION.write_text(value)
+    write_program("sudo", 'echo "$@" >called')
+    assert run.main() == 0
+    assert Path("called").exists() == is_lifted
 
 
 def test_the_files_of_every_finding_are_kept() -> None:
