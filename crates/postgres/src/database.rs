@@ -63,7 +63,7 @@ impl Setting {
 pub struct Template {
     pub run: Run,
     settings: Vec<Setting>,
-    baseline: Baseline,
+    pub baseline: Baseline,
 }
 
 impl Template {
@@ -107,6 +107,7 @@ pub struct Database {
     /// The connection of the last query, which the next query or read takes.
     spare: Mutex<Option<Client>>,
     server: Option<TrialServer>,
+    is_on_shared_server: bool,
     pub(crate) availability: Arc<Availability>,
 }
 
@@ -128,6 +129,7 @@ impl Database {
             run,
             reader: None,
             spare: Mutex::default(),
+            is_on_shared_server: server.is_none(),
             server,
             availability: Arc::default(),
         }
@@ -135,6 +137,10 @@ impl Database {
 
     pub fn address(&self) -> Address {
         self.run.login.address.clone()
+    }
+
+    pub(crate) fn into_server(mut self) -> Option<TrialServer> {
+        self.server.take()
     }
 
     /// Returns whether its server uses the simulated clock of the trial.
@@ -256,7 +262,7 @@ impl Database {
 
 impl Drop for Database {
     fn drop(&mut self) {
-        if self.server.is_some() {
+        if !self.is_on_shared_server {
             return;
         }
         if let Some(reader) = self.reader.take() {

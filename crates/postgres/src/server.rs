@@ -16,6 +16,7 @@ use crate::original::{NewRows, Original};
 use crate::password::Password;
 use crate::private::Private;
 use crate::programs::Programs;
+use crate::reader::Baseline;
 use crate::run::Run;
 use crate::scope::{Policy, Scope};
 use crate::snapshot::Snapshot;
@@ -268,6 +269,31 @@ impl Server {
     /// Creates a copy of the template, which uses a clock if the server is private.
     pub fn copy_on(&self, clock: &Clock) -> Result<Database, String> {
         if clock.is_simulated() { self.copy_for_trial(clock) } else { self.copy() }
+    }
+
+    /// Makes a copy with its own server the template of [`Server::copy_for_trial`]. No other copy
+    /// may exist.
+    pub fn replace_template(&mut self, copy: Database) -> Result<(), String> {
+        self.take_over(copy).map_err(|error| error.to_string())
+    }
+
+    fn take_over(&mut self, copy: Database) -> Result<(), ServerError> {
+        let failure = |error| ServerError::Query { source: error };
+        let mut client = copy.run.connect(copy.name()).map_err(failure)?;
+        let objects = Objects::read(&mut client).map_err(failure)?;
+        self.policy.check(&objects).map_err(|refusal| ServerError::Refused {
+            database: self.original().into(),
+            source: refusal.into(),
+        })?;
+        let baseline = Baseline::read(client).map_err(failure)?;
+        let client = copy.run.connect(copy.name()).map_err(failure)?;
+        let snapshot = self.snapshot.as_ref().expect("the server is private");
+        snapshot
+            .replace(copy.into_server().expect("it has its own server"), client)
+            .map_err(failure)?;
+        Arc::get_mut(&mut self.template).expect("no other copy exists").baseline = baseline;
+        self.objects = objects.into();
+        Ok(())
     }
 
     /// Creates a copy of the template. If the server is private, the copy has its own.

@@ -11,7 +11,7 @@ use postgres_protocol::escape::escape_literal;
 use seedlog_clock::Clock;
 use seedlog_supervisor::{Directory, copy_tree};
 
-use crate::client::{Address, Error};
+use crate::client::{Address, Client, Error};
 use crate::postmaster::{PID_FILE, Postmaster};
 use crate::private::{Private, command};
 use crate::programs::Programs;
@@ -24,6 +24,9 @@ const BASE: &str = "base";
 /// the checkpoint of the shutdown.
 const BEGIN_SEGMENT: &str =
     "SELECT pg_switch_wal(); SELECT pg_walfile_name(pg_current_wal_insert_lsn())";
+/// Returns the name of the first segment that a replication slot or the shutdown needs.
+const OLDEST_SEGMENT: &str = "SELECT pg_walfile_name(least(min(restart_lsn),
+    pg_current_wal_insert_lsn())) FROM pg_replication_slots";
 /// It only names the socket file, which must not look like that of a server of the user.
 const PORT: u16 = 1;
 /// These make the start cheap, and let the background processes sleep.
@@ -69,6 +72,28 @@ impl Snapshot {
             }
         })?;
         Ok(Snapshot { database, path, templates })
+    }
+
+    /// Shuts down a server that it has started, and takes that server's files instead.
+    pub fn replace(&self, mut server: TrialServer, mut client: Client) -> Result<(), Error> {
+        let last = client.query_one(BEGIN_SEGMENT)?;
+        let first = client.query_one(OLDEST_SEGMENT)?;
+        client.close();
+        server.postmaster.stop(Signal::SIGINT)?;
+        let data = &server.launcher.data;
+        for oid in &self.templates {
+            fs::remove_file(data.join(BASE).join(oid))?;
+        }
+        for entry in fs::read_dir(data.join("pg_wal"))? {
+            let entry = entry?;
+            let is_needed =
+                (first.text(0)..=last.text(0)).contains(&&*entry.file_name().to_string_lossy());
+            if !is_needed && entry.file_type()?.is_file() {
+                fs::remove_file(entry.path())?;
+            }
+        }
+        fs::remove_dir_all(&self.path)?;
+        Ok(fs::rename(data, &self.path)?)
     }
 
     pub fn start(&self, server: &Private, number: usize, clock: &Clock) -> io::Result<TrialServer> {

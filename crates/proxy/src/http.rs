@@ -21,8 +21,19 @@ const NOT_FORWARDED: &str = "connection content-length expect host http2-setting
 const ROOT_PREFIX: &str = "/.seedlog-root";
 
 pub enum Backend<'a> {
-    Server { address: &'a Address, host: &'a str, base_path: &'a str },
+    Server {
+        address: &'a Address,
+        host: &'a str,
+        base_path: &'a str,
+    },
     Stub(&'a dyn Fn(&Request) -> StubResponse),
+    /// The session makes each response, and gets each body as it was sent.
+    Session,
+}
+
+/// Serves a connection with the responses of [`Session::http_response`].
+pub fn serve_from_session(link: &Link, session: &mut dyn Session) -> io::Result<()> {
+    serve(link, session, &Backend::Session)
 }
 
 /// A request whose body may still be compressed.
@@ -39,8 +50,8 @@ struct Incoming {
 pub fn serve(link: &Link, session: &mut dyn Session, backend: &Backend) -> io::Result<()> {
     let mut client = Peer::new(link.client.clone());
     loop {
-        let read =
-            read_request(&mut client).and_then(|incoming| Ok((decode(&incoming)?, incoming)));
+        let read = read_request(&mut client)
+            .and_then(|incoming| Ok((decode(&incoming, backend)?, incoming)));
         let (request, incoming) = match read {
             Ok(_) if link.is_disconnected() => return Ok(()),
             Ok(read) => read,
@@ -54,6 +65,7 @@ pub fn serve(link: &Link, session: &mut dyn Session, backend: &Backend) -> io::R
                 Some(body) => StubResponse { body: body.into(), ..failure(status) },
                 None => failure(status),
             },
+            (Decision::Forward, Backend::Session) => failure(500),
             (Decision::Forward, Backend::Stub(stub)) => with_content_type(stub(&request)),
             (Decision::Forward, Backend::Server { address, host, base_path }) => link
                 .connect_peer(address)
@@ -201,9 +213,10 @@ fn decompress(headers: &[Header], raw: &[u8]) -> io::Result<Vec<u8>> {
     Ok(body)
 }
 
-fn decode(incoming: &Incoming) -> io::Result<Request> {
+fn decode(incoming: &Incoming, backend: &Backend) -> io::Result<Request> {
     let Incoming { method, target, headers, body, .. } = incoming;
-    let body = decompress(headers, body)?;
+    let is_raw = matches!(backend, Backend::Session);
+    let body = if is_raw { body.clone() } else { decompress(headers, body)? };
     Ok(Request::Http {
         method: method.clone(),
         target: target.clone(),

@@ -10,9 +10,12 @@
 mod error;
 mod mongodb;
 mod mysql;
+mod pattern;
 mod postgres;
 mod product;
+mod records;
 mod redis;
+mod s3;
 mod snapshot;
 mod store;
 
@@ -21,7 +24,9 @@ pub use mongodb::MONGODB;
 pub use mysql::MYSQL;
 pub use postgres::POSTGRES;
 pub use product::{ErrorCode, Idioms, Product, Site, Variable, Words};
+pub use records::records_in;
 pub use redis::REDIS;
+pub use s3::S3;
 pub use seedlog_postgres::{QueryError, ResultColumn, ResultSet, SqlSession, ValueKind};
 pub use seedlog_proxy::ErrorKind;
 pub use seedlog_supervisor::lock_spawning;
@@ -29,7 +34,7 @@ pub use snapshot::{Column, Reader, Row, Snapshot, Table};
 pub use store::{Facts, InitialData, Placeholders, Settings, Store, TrialStore, url_encoded};
 
 /// If two products of a test have the same variable, the earlier one sets it.
-pub static PRODUCTS: &[&Product] = &[&POSTGRES, &MYSQL, &MONGODB, &REDIS];
+pub static PRODUCTS: &[&Product] = &[&POSTGRES, &MYSQL, &MONGODB, &REDIS, &S3];
 
 /// Returns the product with a name such as `MySQL`.
 pub fn product_named(name: &str) -> Option<&'static Product> {

@@ -11,7 +11,9 @@ use crate::SqlSession;
 use crate::error::{StoreError, StoreErrorKind};
 use crate::product::{Product, Variable};
 use crate::snapshot::{Reader, Row, Snapshot, Table};
-use crate::store::{Facts, InitialData, Placeholders, Settings, Store, TrialStore, url_encoded};
+use crate::store::{
+    Facts, InitialData, Placeholders, Settings, Store, TrialStore, own_server, url_encoded,
+};
 
 pub static POSTGRES: Product = Product {
     placeholders: &[
@@ -96,6 +98,11 @@ impl Store for Server {
             user: self.user().into(),
             password: self.password().into(),
         }))
+    }
+
+    fn keep(&mut self, trial: Box<dyn TrialStore>) -> Result<(), StoreError> {
+        self.replace_template(own_server::<Trial>(trial).database)
+            .map_err(|message| StoreError::new(StoreErrorKind::InitialData, message))
     }
 
     fn postgres(&self) -> Option<&Server> {

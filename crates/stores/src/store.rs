@@ -1,5 +1,6 @@
 //! The life cycle of a store. All calls block.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -56,6 +57,9 @@ pub trait Store: Send + Sync {
     /// Parallel trials call this at the same time. The clock may be the real one.
     fn start_trial(&self, clock: &Clock) -> Result<Box<dyn TrialStore>, StoreError>;
 
+    /// Stops one of its servers, and makes that server's data the start of all later trials.
+    fn keep(&mut self, trial: Box<dyn TrialStore>) -> Result<(), StoreError>;
+
     /// Returns the PostgreSQL server, which may be the user's own and then needs protection.
     fn postgres(&self) -> Option<&Server> {
         None
@@ -68,7 +72,7 @@ pub type Placeholders = Box<dyn Fn(SocketAddr) -> BTreeMap<&'static str, String>
 /// The server of one trial. Dropping it stops the server, and removes its data.
 ///
 /// Its `read` runs on a thread that the clock tracks.
-pub trait TrialStore: Reader + Send {
+pub trait TrialStore: Any + Reader + Send {
     /// Is called once. All proxies of the trial share the result, and each instance has a proxy.
     fn framing(&self) -> Arc<dyn Framing>;
 
@@ -124,6 +128,12 @@ pub trait TrialStore: Reader + Send {
     fn recover(&mut self) -> Result<(), StoreError> {
         Ok(())
     }
+}
+
+/// Returns the server that a store has started itself.
+pub(crate) fn own_server<T: Any>(trial: Box<dyn TrialStore>) -> Box<T> {
+    let trial: Box<dyn Any> = trial;
+    trial.downcast().expect("a store gets back its own server")
 }
 
 /// What is known about the tables of a trial, besides their rows.

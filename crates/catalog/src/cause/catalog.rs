@@ -500,6 +500,10 @@ catalog! {
         UnloggedTable = "unlogged-table",
             text: "a table is unlogged, so the database empties it after a crash",
             fix: "make it a logged table";
+        OverwrittenObject = "overwritten-object",
+            text: "a later object has the same key, and replaces the one with the earlier inputs",
+            fix: "give each object a key that no other content can get, such as one with a UUID, \
+                  or with the partition and the first and the last offset";
         PendingEntryNotClaimed = "pending-entry",
             text: "an entry of a stream stays pending for a reader that has stopped, and no other \
                    reader claims it",

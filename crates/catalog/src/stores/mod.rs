@@ -5,10 +5,11 @@ mod products;
 use serde::{Deserialize, Serialize};
 
 pub use self::products::{
-    MONGODB, MYSQL, NOT_ATTEMPTED, POSTGRES, REDIS, WATCH_FAILED, WRITE_CONFLICT,
+    MONGODB, MYSQL, NOT_ATTEMPTED, POSTGRES, PRECONDITION_FAILED, REDIS, S3, WATCH_FAILED,
+    WRITE_CONFLICT,
 };
 
-pub static STORES: &[&StoreKind] = &[&POSTGRES, &MYSQL, &MONGODB, &REDIS];
+pub static STORES: &[&StoreKind] = &[&POSTGRES, &MYSQL, &MONGODB, &REDIS, &S3];
 
 /// Returns the store with a name such as `MySQL`.
 pub fn store_named(name: &str) -> Option<&'static StoreKind> {
@@ -24,6 +25,7 @@ pub struct StoreKind {
     pub option: &'static str,
     /// How to write the option, such as `--mysql FILE.sql`.
     pub usage: &'static str,
+    /// 0 if no port is reserved for it.
     pub default_port: u16,
     pub words: Words,
     pub idioms: Idioms,

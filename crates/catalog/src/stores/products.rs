@@ -15,6 +15,8 @@ pub const NOT_ATTEMPTED: &str = "not attempted";
 /// Stands for the null reply to EXEC, which has no error code.
 pub const WATCH_FAILED: &str = "WATCH";
 
+pub const PRECONDITION_FAILED: &str = "PreconditionFailed";
+
 pub static POSTGRES: StoreKind = StoreKind {
     name: "PostgreSQL",
     option: "postgres",
@@ -219,4 +221,53 @@ pub static REDIS: StoreKind = StoreKind {
         },
     ],
     not_tested: &["a failover that loses writes", "the eviction of keys"],
+};
+
+pub static S3: StoreKind = StoreKind {
+    name: "S3",
+    option: "s3",
+    usage: "--s3",
+    default_port: 0,
+    words: Words { table: "path", row: "item", transaction: "request", error_code: "error" },
+    idioms: Idioms {
+        insert_once: "a key that comes from the input, and If-None-Match",
+        atomic_update: "If-Match and a retry",
+        atomic_writes: "one object",
+        confirmed_writes: "a check of each response",
+        checked_write: "If-Match and a retry",
+        serial_handlers: "If-Match on one object that both write",
+    },
+    errors: &[
+        ErrorCode {
+            kind: ErrorKind::Conflict,
+            code: "ConditionalRequestConflict",
+            description: "409 ConditionalRequestConflict",
+            sites: &[Site::GuardedCommit],
+        },
+        ErrorCode {
+            kind: ErrorKind::Conflict,
+            code: PRECONDITION_FAILED,
+            description: "412 PreconditionFailed",
+            sites: &[],
+        },
+        ErrorCode {
+            kind: ErrorKind::ReadOnly,
+            code: "SlowDown",
+            description: "503 SlowDown",
+            sites: &[Site::Write],
+        },
+        ErrorCode {
+            kind: ErrorKind::PrimaryReplaced,
+            code: "ServiceUnavailable",
+            description: "503 ServiceUnavailable",
+            sites: &[Site::Read, Site::Write],
+        },
+        ErrorCode {
+            kind: ErrorKind::UnknownCommit,
+            code: "InternalError",
+            description: "500 InternalError",
+            sites: &[Site::Write],
+        },
+    ],
+    not_tested: &["the versions and the expiry of objects"],
 };

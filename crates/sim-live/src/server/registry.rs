@@ -135,6 +135,12 @@ impl RegistryServer {
         format!("http://{}", self.address)
     }
 
+    /// Returns the schemas that it has now.
+    #[must_use]
+    pub fn contents(&self) -> Registry {
+        lock(&self.state).registry.clone()
+    }
+
     /// Also accepts requests for this host name.
     pub fn add_host(&self, name: &str) {
         lock(&self.state).hosts.insert(name.into());

@@ -147,8 +147,8 @@ impl Launcher {
         Ok(())
     }
 
-    /// Stops the first server, so that its files can be copied.
-    pub fn shut_down(&self, mut process: ServerProcess, mut client: Client) -> io::Result<()> {
+    /// Stops a server, so that its files can be copied.
+    pub fn shut_down(&self, process: &mut ServerProcess, mut client: Client) -> io::Result<()> {
         // The server closes the connection instead of responding.
         let _ = client.run(ADMIN, document!("shutdown" => 1, "force" => true, "timeoutSecs" => 0));
         match process.wait_until(|| false, self.is_interrupted)? {

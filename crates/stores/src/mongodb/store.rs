@@ -21,7 +21,9 @@ use super::script::Script;
 use super::server::{Launcher, address, start_error};
 use crate::error::{StoreError, StoreErrorKind};
 use crate::snapshot::{Reader, Snapshot};
-use crate::store::{InitialData, Placeholders, Settings, Store, TrialStore, url_encoded};
+use crate::store::{
+    InitialData, Placeholders, Settings, Store, TrialStore, own_server, url_encoded,
+};
 
 /// The user and the password for an application that insists on a login.
 const LOGIN: &str = "test";
@@ -41,7 +43,7 @@ pub fn prepare(settings: &Settings) -> Result<Box<dyn Store>, StoreError> {
         }
     }
     let mut launcher = Launcher::new(settings.is_interrupted)?;
-    let process = launcher.initialize()?;
+    let mut process = launcher.initialize()?;
     let mut client = Client::connect(&address(&launcher.directory.data)).map_err(start_error)?;
     if let Some(script) = script {
         script.run(&launcher.directory)?;
@@ -49,7 +51,7 @@ pub fn prepare(settings: &Settings) -> Result<Box<dyn Store>, StoreError> {
         steps.iter().try_for_each(|step| step.run(&mut client, path))?;
     }
     let template = Arc::new(Template::read(&mut client).map_err(start_error)?);
-    launcher.shut_down(process, client).map_err(start_error)?;
+    launcher.shut_down(&mut process, client).map_err(start_error)?;
     let passwords = Passwords::new(settings.passwords.clone());
     Ok(Box::new(MongoStore { launcher, template, passwords, trials: AtomicUsize::new(0) }))
 }
@@ -72,6 +74,15 @@ impl Store for MongoStore {
         let client = Client::connect(&address(&data)).map_err(start_error)?;
         let reader = OplogReader::new(client, clock, databases.clone()).map_err(start_error)?;
         Ok(Box::new(TrialServer { process, data, databases, reader }))
+    }
+
+    fn keep(&mut self, trial: Box<dyn TrialStore>) -> Result<(), StoreError> {
+        let mut server = own_server::<TrialServer>(trial);
+        let mut client = Client::connect(&address(&server.data)).map_err(start_error)?;
+        self.template = Template::read(&mut client).map_err(start_error)?.into();
+        self.launcher.shut_down(&mut server.process, client).map_err(start_error)?;
+        let data = &self.launcher.directory.data;
+        fs::remove_dir_all(data).and_then(|()| fs::rename(&server.data, data)).map_err(start_error)
     }
 }
 

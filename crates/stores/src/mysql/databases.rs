@@ -34,7 +34,7 @@ impl Databases {
     pub fn new(address: Address, clock: &Clock, initial: Arc<Contents>) -> Databases {
         let names = Names {
             main: initial.database.clone(),
-            can_rename: initial.database == DEFAULT_DATABASE,
+            can_rename: initial.database == DEFAULT_DATABASE && !initial.has_fixed_name,
             aliases: BTreeSet::new(),
         };
         Databases {

@@ -110,6 +110,8 @@ impl FileStatement {
 pub struct Contents {
     /// The database of the placeholders.
     pub database: String,
+    /// Whether it may have programs that are not in `programs`, which a new name would drop.
+    pub has_fixed_name: bool,
     pub catalog: Catalog,
     pub rows: InitialRows,
     /// The statements that define the views and stored programs of the default database.

@@ -25,7 +25,7 @@ use super::session::Session;
 use crate::SqlSession;
 use crate::error::{StoreError, StoreErrorKind};
 use crate::snapshot::{Reader, Snapshot};
-use crate::store::{Facts, InitialData, Placeholders, Settings, Store, TrialStore};
+use crate::store::{Facts, InitialData, Placeholders, Settings, Store, TrialStore, own_server};
 
 /// A new server knows no time zone by name, but drivers and ORMs select this one.
 const DEFINE_UTC: &str = "INSERT mysql.time_zone VALUES (1, 'N');
@@ -69,8 +69,13 @@ fn fill_directory(launcher: &Launcher, path: &Path, text: &str) -> Result<Conten
     Client::connect(&address(data), &clock)
         .and_then(|mut client| contents.inspect(&mut client))
         .map_err(read_failure)?;
+    shut_down(&mut process, data)?;
+    Ok(contents)
+}
+
+fn shut_down(process: &mut ServerProcess, data: &Path) -> Result<(), StoreError> {
     match process.stop(Signal::SIGTERM).map_err(start_failure)? {
-        status if status.success() => Ok(contents),
+        status if status.success() => Ok(()),
         status => Err(start_failure(exit_reason(data, status))),
     }
 }
@@ -99,6 +104,25 @@ impl Store for Template {
         }
         let reader = TableReader::default();
         Ok(Box::new(TrialServer { number, data, process, databases, client, reader }))
+    }
+
+    fn keep(&mut self, trial: Box<dyn TrialStore>) -> Result<(), StoreError> {
+        let mut server = own_server::<TrialServer>(trial);
+        let mut contents = Contents {
+            database: server.databases.main(),
+            settings: self.contents.settings.clone(),
+            has_fixed_name: true,
+            ..Contents::default()
+        };
+        contents.inspect(&mut server.client).map_err(read_failure)?;
+        shut_down(&mut server.process, &server.data)?;
+        let data = &self.launcher.directory.data;
+        fs::remove_dir_all(data)
+            .and_then(|()| fs::rename(&server.data, data))
+            .map_err(start_failure)?;
+        self.image = Image::scan(data.clone()).map_err(start_failure)?;
+        self.contents = contents.into();
+        Ok(())
     }
 }
 

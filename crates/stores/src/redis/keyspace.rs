@@ -13,8 +13,8 @@ use super::catalog::Catalog;
 use super::client::Client;
 use super::command::Command;
 use super::journal::Located;
-use super::pattern;
 use super::tables::{Content, Kind, table_of};
+use crate::pattern;
 use crate::snapshot::Table;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]

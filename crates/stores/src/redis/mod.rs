@@ -9,7 +9,6 @@ mod command;
 mod connection;
 mod journal;
 mod keyspace;
-mod pattern;
 mod server;
 mod statements;
 mod tables;

@@ -18,13 +18,13 @@ use super::catalog::Catalog;
 use super::client::Client;
 use super::command::Command;
 use super::connection::{REMOTE_COMMANDS, RedisFraming, rewritten};
-use super::journal::Located;
+use super::journal::{Journal, Located};
 use super::keyspace::Keyspace;
 use super::tracker::Tracker;
 use crate::Table;
 use crate::error::{StoreError, StoreErrorKind};
 use crate::snapshot::{Reader, Snapshot};
-use crate::store::{InitialData, Placeholders, Settings, Store, TrialStore};
+use crate::store::{InitialData, Placeholders, Settings, Store, TrialStore, own_server};
 
 const SETTINGS: &[[&str; 2]] = &[
     ["--port", "0"],
@@ -213,14 +213,34 @@ impl Store for RedisStore {
         self.script.run(&address, &mut tracker)?;
         let catalog = self.catalog.clone();
         let framing = Arc::new(RedisFraming { address, catalog, tracker: Mutex::new(tracker) });
-        Ok(Box::new(RedisTrial { framing, clock: clock.clone(), _server: server }))
+        Ok(Box::new(RedisTrial { framing, clock: clock.clone(), server }))
+    }
+
+    /// The journal has every change, including those of the user's file.
+    fn keep(&mut self, trial: Box<dyn TrialStore>) -> Result<(), StoreError> {
+        let trial = own_server::<RedisTrial>(trial);
+        let changes = Journal::open(&trial.server.directory).and_then(|mut journal| journal.read());
+        let mut commands = std::mem::take(&mut self.script.commands);
+        commands.retain(|sent| sent.command.name == "SCRIPT");
+        let mut selected = 0;
+        for change in changes.map_err(start_error)?.into_iter().flatten() {
+            let database = change.database;
+            if std::mem::replace(&mut selected, database) != database {
+                let command = Command::new("SELECT", &[database.to_string().as_bytes()]);
+                commands.push(Located { database, command });
+            }
+            commands.push(change);
+        }
+        let lines = Vec::from_iter(1..=commands.len());
+        self.script = Script { path: "the commands of --setup".into(), commands, lines };
+        Ok(())
     }
 }
 
 struct RedisTrial {
     framing: Arc<RedisFraming>,
     clock: Clock,
-    _server: Server,
+    server: Server,
 }
 
 impl Reader for RedisTrial {

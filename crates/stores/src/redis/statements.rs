@@ -9,7 +9,7 @@ use seedlog_proxy::{Statement, StatementDetails, StatementResult, Verb};
 use super::catalog::Catalog;
 use super::command::Command;
 use super::journal::Located;
-use super::pattern::{self, plain};
+use crate::pattern::{self, plain};
 
 /// The part of a request that a statement describes.
 pub struct Source {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use seedlog_proxy::resp::number;
 
-use super::pattern::{is_name, plain};
+use crate::pattern::{is_name, plain};
 use crate::snapshot::{Column, Row, Table, round};
 
 const KEY: &str = "key";

@@ -19,9 +19,10 @@ use super::client::Client;
 use super::command::Command;
 use super::connection::rewritten;
 use super::journal::Located;
+use super::server;
 use super::statements::Description;
-use super::{pattern, server};
 use crate::error::{StoreError, StoreErrorKind};
+use crate::pattern;
 use crate::store::{InitialData, Settings, Store, TrialStore};
 
 /// Logs each statement with its rows. A request with the value `fail` gets an error.

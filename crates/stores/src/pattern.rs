@@ -79,3 +79,9 @@ pub fn of_key(database: u32, key: &[u8]) -> String {
 pub fn of_channel(channel: &[u8]) -> String {
     format!("channel/{}", of_key(0, channel))
 }
+
+/// Returns a pattern such as `archive/year=*/part-*.jsonl` for an object.
+pub fn of_object(bucket: &str, key: &str) -> String {
+    let patterns = key.split('/').map(|segment| segment_pattern(segment, false));
+    format!("{bucket}/{}", Vec::from_iter(patterns).join("/"))
+}
