@@ -57,6 +57,8 @@ pub enum EventKind {
     IdleClosed(Name),
     /// It received an error.
     Error(Api, ErrorCode),
+    /// It got SIGTERM because its liveness probe kept getting this.
+    ProbeFailed(String),
 }
 
 impl Event {

@@ -21,6 +21,9 @@ pub struct Scope {
     pub mocks: Vec<String>,
     pub ignored: Ignored,
     pub has_reset: bool,
+    /// The files and SQLite tables that are the sink, if there is no `--check`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub output_files: Vec<String>,
     /// A command of the application that starts a container, such as `docker run`.
     pub container_command: Option<String>,
     #[serde(default)]
@@ -85,7 +88,12 @@ impl Scope {
     }
 
     pub fn has_check(&self) -> bool {
-        self.named.contains(&Destination::Sink)
+        self.named.contains(&Destination::Sink) && self.output_files.is_empty()
+    }
+
+    pub fn is_output_file(&self, path: &str) -> bool {
+        let mut files = self.output_files.iter().flat_map(|output| output.split('#').next());
+        files.any(|file| matches_pattern(file, path) || matches_pattern(path, file))
     }
 
     pub fn waives_output(&self, destination: &Destination) -> bool {
@@ -163,7 +171,7 @@ fn names_file(given: &str, path: &str) -> bool {
 }
 
 /// `*` stands for any text.
-pub(crate) fn matches_pattern(pattern: &str, text: &str) -> bool {
+pub fn matches_pattern(pattern: &str, text: &str) -> bool {
     let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };
     let (middle, end) = rest.rsplit_once('*').unwrap_or(("", rest));
     let inner = text.strip_prefix(start).and_then(|text| text.strip_suffix(end));

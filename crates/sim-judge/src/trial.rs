@@ -108,6 +108,9 @@ pub struct Observations {
     pub peers: BTreeSet<SocketAddr>,
     /// The files that it writes outside the directories of the trial.
     pub files: BTreeSet<PathBuf>,
+    /// The values of `--output-file` that a run without faults suggests.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub output_files: Vec<String>,
     /// Whether its command exits and leaves a process in the background.
     pub is_detached: bool,
     /// The number of instances that exited by themselves with an error.
@@ -127,6 +130,12 @@ pub struct Observations {
     pub connections: usize,
     /// This is also known in a trial with faults.
     pub clock: ClockUsage,
+    /// The file of the user's project for each path that the log mentions, in any trial.
+    #[serde(default)]
+    pub sources: BTreeMap<String, String>,
+    /// Whether an instance that has hung can print the stacks of its threads.
+    #[serde(default)]
+    pub can_dump_threads: bool,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
+use seedlog_catalog::stores::S3;
 
 use super::step::{Step, is_poll};
 use super::{Cause, Detail, Evidence, Explanation, explained, explained_with};
@@ -218,6 +219,31 @@ impl<'a> Evidence<'a> {
                 Cause::OutboxRemovedBeforeAck
             }
         }
+    }
+
+    /// Explains the loss of an object that a later one with its key has replaced.
+    pub(super) fn explain_overwritten_object(
+        &self,
+        input: usize,
+        destination: &Destination,
+    ) -> Option<Explanation> {
+        let is_put = |call: &&Call| {
+            call.operation.product() == Some(&S3)
+                && call.operation.access == Access::Insert
+                && call.has_effect()
+                && destination.is_written_by(call)
+        };
+        let own = self.history.calls_of(input).rfind(is_put)?;
+        // The first value of a request is the key of its object.
+        let later = self.history.calls.iter().filter(is_put).find(|call| {
+            call.committed >= own.committed
+                && call.keys.first() == own.keys.first()
+                && !call.inputs.contains(&input)
+        })?;
+        let text = format!("{} replaced that object with one that does not have it", later.by);
+        Some(
+            Explanation::at_call(Cause::OverwrittenObject, later).with_fact(later.committed?, text),
+        )
     }
 
     /// Explains a loss by a lock, or by how the missing `write` was sent.

@@ -46,6 +46,13 @@ const SEVERAL_RECORDS: &str = "store the ID of each input under a unique key, in
 const STALE_LEADER: &str =
     "after NOT_LEADER_OR_FOLLOWER, refresh the metadata and fetch from the new leader";
 
+const NO_FETCH_AFTER_VALIDATION: &str = "upgrade the client; after a leader election, it asked \
+    the new leader to validate its position, and never fetched from that partition again";
+const NO_FETCH_AFTER_REBALANCE: &str = "the consumer stays in its group, but has not fetched since \
+    a rebalance; resume paused partitions when they are assigned again, or else upgrade the client";
+const IDLE_AFTER_FAILED_SEND: &str = "the work stopped at a failed send, and the process stayed \
+    alive; repeat the send, or exit; if a health check restarts it in production, set `liveness`";
+
 /// The setting of a product that removes some causes of missing or repeated records in a topic.
 struct ProductSetting {
     product: Product,
@@ -274,6 +281,20 @@ impl Evidence<'_> {
                 };
             }
             Some(Detail::IdleAfterMarker) => fix.text = IDLE_AFTER_MARKER.into(),
+            Some(Detail::NoFetchAfterValidation) => {
+                fix.text = NO_FETCH_AFTER_VALIDATION.into();
+                fix.culprit = Some(Culprit::ClientLibrary);
+            }
+            Some(Detail::NoFetchAfterRebalance) => fix.text = NO_FETCH_AFTER_REBALANCE.into(),
+            Some(Detail::IdleAfterFailedSend) => fix.text = IDLE_AFTER_FAILED_SEND.into(),
+            Some(Detail::QuietTopic(topic)) => {
+                fix.text = format!(
+                    "no request failed, a restart did not help, and {topic} had no new records; if \
+                     the application waits for records of all its topics, as a join by time does, \
+                     limit that wait"
+                );
+                fix.culprit = Some(Culprit::Application);
+            }
             Some(Detail::RepeatedItem) => fix.text = REPEATED_ITEM.into(),
             Some(Detail::ConfirmedChange) => fix.text = CONFIRMED_CHANGE.into(),
             Some(Detail::WriteAfterRevocation) => fix.text = WRITE_AFTER_REVOCATION.into(),

@@ -109,6 +109,9 @@ impl<'a> Evidence<'a> {
         if let found @ Some(_) = self.explain_loss_in_crash(input, &problem.destination) {
             return found;
         }
+        if let found @ Some(_) = self.explain_overwritten_object(input, &problem.destination) {
+            return found;
+        }
         // A row that was in the sink and vanished was not lost on its way there.
         if step.is_none() && trace.has_deleted_row(&destination) {
             return None;

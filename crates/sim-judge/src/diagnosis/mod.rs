@@ -9,6 +9,7 @@
 //! `step` finds where a pipeline lost an input, and `fix` and `idiom` word the advice.
 //! `timeline` and `calls` list the facts about one affected input.
 
+mod affected;
 mod blocked;
 mod calls;
 mod check;
@@ -57,13 +58,14 @@ use crate::fault::{Action, Class, Fault};
 use crate::history::{BadRows, Batch, Event, EventKind, History, Name, describe_duration};
 use crate::instance::Instance;
 use crate::verdict::{Judgment, Problem, Violation, bad_rows, unfinished};
+pub use affected::{AffectedInput, affected_inputs};
 use fix::Fix;
 pub(crate) use invariant::diagnose_invariant;
 pub use known_issue::KnownIssue;
 pub(crate) use ordering::{Delivered, diagnose_race_without_faults};
 pub use race::{HandlerRequest, Interleaving};
 pub use software::recognize;
-pub use timeline::{Fact, FactKind};
+pub use timeline::{Fact, FactKind, insert_logged};
 
 /// The number of affected inputs that are examined.
 const MAX_EXAMINED: usize = 300;
@@ -235,6 +237,14 @@ enum Detail {
     StaleLeader,
     /// An instance has read an idle partition up to the transaction marker at its end.
     IdleAfterMarker,
+    /// An instance has validated its position after a leader election, and never fetched again.
+    NoFetchAfterValidation,
+    /// An instance stays in its group, and has not fetched since a rebalance.
+    NoFetchAfterRebalance,
+    /// The last thing that an instance did was a send that failed.
+    IdleAfterFailedSend,
+    /// A restart did not help, and this other topic of the instance had no new records.
+    QuietTopic(Name),
     /// A redelivery found the row of one statement, and left out another in the same database.
     SkippedWrite { marker: Operation, work: Operation },
     /// A known input failed the writes for the other inputs of its batch.
@@ -279,6 +289,8 @@ struct Evidence<'a> {
     history: &'a History,
     judgment: &'a Judgment,
     locks: &'a Locks<'a>,
+    /// The input that the report must follow.
+    chosen: Option<usize>,
 }
 
 /// Explains a violation in a judgment of all inputs.
@@ -288,7 +300,19 @@ pub fn diagnose(
     judgment: &Judgment,
     violation: Violation,
 ) -> Diagnosis {
-    let evidence = Evidence { baseline, history, judgment, locks: &Locks::of(&baseline.history) };
+    diagnose_input(baseline, history, judgment, violation, None)
+}
+
+/// Does the same for one of the affected inputs.
+pub fn diagnose_input(
+    baseline: &Baseline,
+    history: &History,
+    judgment: &Judgment,
+    violation: Violation,
+    chosen: Option<usize>,
+) -> Diagnosis {
+    let locks = &Locks::of(&baseline.history);
+    let evidence = Evidence { baseline, history, judgment, locks, chosen };
     if let Violation::Invariant(_) = violation
         && let Some(rows) = bad_rows(history, history.inputs.len())
     {
@@ -522,6 +546,10 @@ impl<'a> Evidence<'a> {
     /// suffer from what happened to an earlier one.
     fn explain(&self, kind: Kind) -> ReportedProblem<'a> {
         let mut problems = Vec::from_iter(self.judgment.of(kind));
+        if let Some(problem) = problems.iter().find(|problem| Some(problem.input) == self.chosen) {
+            let explanation = self.explain_problem(problem);
+            return ReportedProblem { problem: Some(problem), change: None, explanation };
+        }
         if kind == Kind::Duplicated && self.judgment.has_aborted_output {
             problems.retain(|problem| self.history.is_aborted(problem.input));
         } else if kind == Kind::Stuck {

@@ -120,10 +120,17 @@ fn mutual_race<'a>(calls: &[&'a Call], is_relevant: impl Fn(&Call) -> bool) -> O
             other.transaction != write.transaction && other.committed < write.committed
         });
         earlier.filter_map(move |other| {
-            let read =
-                read_before(calls, write, other).filter(|read| read.executed <= other.committed)?;
+            let read = read_before(calls, write, other)?;
             let first = read_before(calls, other, write)?;
-            (first.transaction != read.transaction).then_some(Race { read, other, write })
+            // On a busy machine, the response to a read can be recorded after a later commit.
+            let has_same_result = !read.received.is_empty() && read.received == first.received;
+            let is_stale = read.executed <= other.committed
+                || (Some(read.at) <= other.committed && has_same_result);
+            (is_stale && first.transaction != read.transaction).then_some(Race {
+                read,
+                other,
+                write,
+            })
         })
     });
     races.min_by_key(|race| !race.write.has_same_row(race.other))

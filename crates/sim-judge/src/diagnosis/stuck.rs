@@ -10,7 +10,7 @@ use super::blocked::RECENT_FETCH;
 use super::timeline::{self, Fact, FactKind};
 use super::{Cause, Detail, Evidence, Explanation, calls, explained, explained_with};
 use crate::call::Replication;
-use crate::history::{Destination, Event, EventKind, Hang, describe_duration};
+use crate::history::{Batch, Client, Destination, Event, EventKind, Hang, Name, describe_duration};
 use crate::instance::Instance;
 use crate::pace::keeps_input_idle;
 use crate::tokens::token;
@@ -118,8 +118,60 @@ impl<'a> Evidence<'a> {
                 .history
                 .events_of(instance, second_half(hang))
                 .any(|event| event.kind == refusal && event.at <= hang.at);
-            explained_with(Cause::Hang, instance, is_stale.then_some(Detail::StaleLeader))
+            let detail = is_stale.then_some(Detail::StaleLeader);
+            explained_with(Cause::Hang, instance, detail.or_else(|| self.last_step(hang, instance)))
         }
+    }
+
+    /// Returns the step after which an instance has stopped working, if its traffic shows that.
+    fn last_step(&self, hang: &Hang, instance: &Instance) -> Option<Detail> {
+        let client = hang.clients.get(instance)?;
+        let last = |api| client.last_requests.get(&api);
+        let fetched = client.last_fetches.get(&hang.partition);
+        let is_recent = |at: &Instant| hang.at.since(*at) < RECENT_FETCH;
+        let has_stopped_after =
+            |api| fetched.is_some_and(|at| !is_recent(at) && last(api) > Some(at));
+        if has_stopped_after(Api::OffsetForLeaderEpoch) {
+            Some(Detail::NoFetchAfterValidation)
+        } else if self.has_ended_with_failed_send(hang, instance) {
+            Some(Detail::IdleAfterFailedSend)
+        } else if has_stopped_after(Api::SyncGroup) && last(Api::Heartbeat).is_some_and(is_recent) {
+            Some(Detail::NoFetchAfterRebalance)
+        } else {
+            self.quiet_topic(hang, client).map(Detail::QuietTopic)
+        }
+    }
+
+    fn has_ended_with_failed_send(&self, hang: &Hang, instance: &Instance) -> bool {
+        let batches = &self.history.batches;
+        let calls = &self.history.calls;
+        let last = batches.iter().rfind(|batch| batch.by == *instance && batch.at <= hang.at);
+        last.and_then(Batch::failure).is_some_and(|failure| {
+            let later = failure.at..hang.at;
+            failure.at < second_half(hang)
+                && !calls.iter().any(|call| {
+                    call.by == *instance && call.has_effect() && later.contains(&call.at)
+                })
+        })
+    }
+
+    /// Returns another topic that an instance has read to its end, if a restart has not helped.
+    fn quiet_topic(&self, hang: &Hang, client: &Client) -> Option<Name> {
+        let history = self.history;
+        let input = *hang.inputs.first()?;
+        let has_failure = history.calls_of(input).any(|call| call.failure.is_some())
+            || history.batches_of(input).any(|batch| batch.failure().is_some());
+        if has_failure || missing(self.baseline, history, input).is_empty() {
+            return None;
+        }
+        let mut topics = client.positions.keys().map(|partition| &partition.topic);
+        let quiet = topics.find(|topic| {
+            **topic != hang.partition.topic
+                && history.subscriptions.contains(*topic)
+                && (history.inputs.iter())
+                    .all(|trace| trace.partition.topic != **topic || trace.written < hang.since)
+        });
+        quiet.cloned()
     }
 
     /// Returns whether no input arrived during the wait, and an instance had read past the marker
@@ -163,8 +215,16 @@ impl<'a> Evidence<'a> {
         }
         let mut facts = timeline::of(history, Instant::ZERO..hang.at, Some(input), None, details);
         facts.extend(instance.map(|instance| {
-            let text =
-                format!("{}; {}", last_fetch(hang, instance), self.last_request(hang, instance));
+            let mut clients = self.baseline.history.clients.iter();
+            let is_reader = clients.any(|(other, client)| {
+                other.process() == instance.process() && !client.positions.is_empty()
+            });
+            let state = if is_reader {
+                last_fetch(hang, instance)
+            } else {
+                format!("in the end, {instance} still ran")
+            };
+            let text = format!("{state}; {}", self.last_request(hang, instance));
             Fact::new(hang.at, FactKind::Lifecycle, instance, text)
         }));
         let is_delivered =

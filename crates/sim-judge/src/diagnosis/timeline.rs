@@ -22,6 +22,7 @@ use crate::history::{
 };
 use crate::instance::Instance;
 use crate::tokens::token;
+use crate::trial::Note;
 use crate::verdict::{Problem, SplitKey};
 
 /// The most lines that a timeline has. The middle of a longer one is left out.
@@ -259,6 +260,15 @@ pub fn insert(timeline: &mut Vec<Fact>, fact: Fact) {
     timeline.insert(position.min(timeline.len().saturating_sub(1)), fact);
 }
 
+/// Adds a line of the application's log.
+pub fn insert_logged(timeline: &mut Vec<Fact>, note: &Note) {
+    let text = format!("{} logged `{}`", note.process, note.message);
+    insert(
+        timeline,
+        Fact::new(note.at, FactKind::Lifecycle, &Instance::from_label(&note.process), text),
+    );
+}
+
 /// Replaces the result of an input whose key is in several partitions.
 pub fn describe_split_key(timeline: &mut [Fact], split: &SplitKey) {
     if let Some(result) = timeline.last_mut() {
@@ -398,6 +408,9 @@ fn describe(history: &History, Event { at, instance, kind }: &Event) -> Option<S
         EventKind::Restarted => {
             format!("{instance} got SIGTERM, to see whether a restart delivers the missing output")
         }
+        EventKind::ProbeFailed(reason) => {
+            format!("{instance} failed its liveness probe with {reason}, and got SIGTERM")
+        }
         EventKind::Exited(detail) => format!("{instance} {detail}"),
         EventKind::SessionsExpired => {
             format!("the test removed {instance} from its group, as its session timeout would")
@@ -423,7 +436,7 @@ fn describe(history: &History, Event { at, instance, kind }: &Event) -> Option<S
             time.as_millis()
         ),
         EventKind::BrokerRestarted => "the test restarted the broker".into(),
-        EventKind::RestartHeld => format!("the test ran --check before it replaced {instance}"),
+        EventKind::RestartHeld => format!("the test read the sink before it replaced {instance}"),
         EventKind::Left => describe_departure(history, instance, *at)?,
         EventKind::Unreachable(name) => {
             format!("{instance} tried to connect to {name}, without success")

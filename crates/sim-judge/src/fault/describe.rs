@@ -3,7 +3,7 @@
 use std::fmt::{self, Display, Formatter};
 
 use seedlog::message::Api;
-use seedlog_catalog::stores::STORES;
+use seedlog_catalog::stores::{S3, STORES};
 
 use super::action::record_actions;
 use super::{
@@ -142,6 +142,11 @@ impl Fault {
                 format!("a broker crashed before it had replicated one {request} of {name}")
             }
             Action::BrokerCrash => format!("{name} lost its broker to a crash {moment}"),
+            Action::ReadOnly if self.call.as_ref().and_then(|call| call.product()) == Some(&S3) => {
+                format!(
+                    "the writes of {name} got {store_error} for {seconds} s, from one {request} on"
+                )
+            }
             Action::ReadOnly => {
                 format!(
                     "the database of {name} was read-only for {seconds} s, from one {request} on"

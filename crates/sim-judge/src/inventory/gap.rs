@@ -154,8 +154,9 @@ impl Gap {
             Gap::NoCheck => "gets writes that nothing reads back; to judge them, pass --check \
                 with a command that prints its content"
                 .into(),
-            Gap::UnreadFile => "has tokens, and the test does not judge files; to judge it, pass \
-                --check with a command that prints its tokens"
+            Gap::UnreadFile => "has tokens, and is not read as an output; to judge it, pass \
+                --output-file for text or SQLite in {dir}, or --check with a command that prints \
+                its tokens"
                 .into(),
             Gap::NoProxy => format!(
                 "gets requests that pass no proxy, and may have kept data from the test; to judge \
