@@ -6,7 +6,9 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use seedlog_isolation::Network;
-use seedlog_sim_test::{Console, FirstRun, FirstRunError, SearchOptions, Spec, Test, first_run};
+use seedlog_sim_test::{
+    Console, Effects, FirstRun, FirstRunError, SearchOptions, Spec, Test, first_run,
+};
 
 use crate::draft::{Draft, marked_line};
 use crate::error::Error;
@@ -29,6 +31,8 @@ pub struct Written {
     /// The key of a line that is a comment, and keeps the test from holding.
     pub disabled_key: Option<String>,
     pub starts: usize,
+    /// What the last run has shown, if no input has had an output.
+    pub effects: Option<Effects>,
 }
 
 /// A private directory for the files of one run, which may have the secrets of the command line.
@@ -79,7 +83,10 @@ fn given_test(options: &Options) -> Result<Test, FirstRunError> {
     let postgres = postgres.map(|_| String::new());
     let spec =
         Spec { command, env, input_http, value, key, header, reset, postgres, ..Spec::default() };
-    Ok(Test::with_options(None, spec, SearchOptions::default())?)
+    let mut search = SearchOptions::default();
+    search.env_file.clone_from(&options.env_file);
+    search.setup.clone_from(&options.setup);
+    Ok(Test::with_options(None, spec, search)?)
 }
 
 fn describe(run: &FirstRun) -> String {
@@ -148,8 +155,8 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
     let repository = &scan::read(&current, &options.command);
     let spring =
         &Spring::read(repository, &[&options.command[..], &options.env].concat().join(" "));
-    let inherited =
-        &std::env::vars_os().filter_map(|variable| variable.0.into_string().ok()).collect();
+    let inherited = std::env::vars_os().filter_map(|variable| variable.0.into_string().ok());
+    let inherited = &inherited.chain(given.file_variable_names().cloned()).collect();
     let secrets = secrets::in_repository(repository);
     let hide = |text: &str| inert(&secrets.hide(&given.redact(text)));
     let console = Console {
@@ -162,7 +169,10 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
     let starts = explore(&mut planner, &current, &console)?;
     let Spec { command, env, input_http, value, key, header, reset, .. } =
         given.spec_without_secrets();
-    let public = Options { command, env, input_http, value, key, header, reset, ..options.clone() };
+    let setup = given.options_without_secrets().setup;
+    let public =
+        Options { command, env, input_http, value, key, header, reset, setup, ..options.clone() };
+    let effects = planner.failed_run().map(|effects| effects.hidden(&hide));
     let stem = path.with_extension("").display().to_string();
     let mut draft = planner.into_draft(&public, &|name| unused_path(&stem, name));
     if public != *options {
@@ -174,7 +184,14 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
     save(path, &text, &draft)?;
     let disabled_key = draft.disabled_key();
     let other_files = draft.files.into_keys().collect();
-    Ok(Written { marked_line: marked_line(&text), text, other_files, disabled_key, starts })
+    Ok(Written {
+        marked_line: marked_line(&text),
+        text,
+        other_files,
+        disabled_key,
+        starts,
+        effects,
+    })
 }
 
 /// Checks that the user has completed the line that `sim init` has marked.

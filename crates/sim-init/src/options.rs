@@ -17,6 +17,9 @@ pub struct Options {
     #[arg(long, value_name = "NAME=TEMPLATE")]
     #[serde(skip)]
     pub env: Vec<String>,
+    /// A file with NAME=VALUE lines for the environment. Can be repeated.
+    #[arg(long, value_name = "FILE")]
+    pub env_file: Vec<String>,
     /// Send inputs only to these topics.
     #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
     #[serde(skip)]
@@ -60,7 +63,14 @@ pub struct Options {
     /// The initial data of Redis.
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "")]
     pub redis: Option<StoreOption>,
-    /// A shell command that prepares the databases of each trial, such as a migration.
+    /// Give each trial an object store.
+    #[arg(long)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub s3: bool,
+    /// A shell command that runs before the application, such as its migrations.
+    #[arg(long, value_name = "COMMAND")]
+    pub setup: Option<String>,
+    /// A shell command that runs before each trial.
     #[arg(long, value_name = "COMMAND")]
     pub reset: Option<String>,
     /// Say where an address leads, such as `db:5433=postgres` or `mail:25=ignore`.

@@ -124,14 +124,43 @@ impl<'a> Setup<'a> {
         setup
     }
 
+    fn is_set(&self, name: &str) -> bool {
+        let Context { options, inherited, .. } = self.context;
+        options.env.iter().any(|given| given.split('=').next() == Some(name))
+            || inherited.contains(name)
+            || self.variables.contains_key(name)
+    }
+
+    /// Returns the variables that the repository mentions, and that nothing sets.
+    pub fn unset_variables(&self) -> Vec<String> {
+        let repository = self.context.repository;
+        let loaded = environment::loaded(repository);
+        let required = environment::required(repository).into_iter().map(str::to_owned);
+        let mut names = distinct(required.chain(environment::mentioned(repository)));
+        names.retain(|name| !self.is_set(name) && !loaded.contains_key(name));
+        names
+    }
+
+    /// Returns an unset variable that both the repository and an error name.
+    pub fn missing_variable(&self, log: &Log) -> Option<String> {
+        let mut names = log.missing_variables().into_iter().filter(|name| !self.is_set(name));
+        let files = &self.context.repository.files;
+        names.find(|name| log.0.contains(name) && files.iter().any(|file| file.text.contains(name)))
+    }
+
+    /// Takes back the names that were guessed from an error, if that error has remained.
+    pub fn remove_unread_variables(&mut self, log: &Log) {
+        for name in log.missing_variables().iter().filter(|name| !log.0.contains(*name)) {
+            self.variables.remove(name);
+        }
+    }
+
     fn add_variables(&mut self, names: &[String]) {
-        let Context { options, repository, inherited, .. } = self.context;
+        let repository = self.context.repository;
         let mut added = Vec::new();
         for name in names.iter().filter(|name| environment::is_for_application(name)) {
-            let is_given = options.env.iter().any(|given| given.split('=').next() == Some(name));
-            let is_set = is_given || inherited.contains(name) || self.variables.contains_key(name);
             let documented = self.documented.get(name).cloned();
-            if !is_set
+            if !self.is_set(name)
                 && let Some(value) = documented.or_else(|| environment::guess(repository, name))
             {
                 self.variables.insert(name.clone(), value);
@@ -151,7 +180,7 @@ impl<'a> Setup<'a> {
             return;
         }
         let contents = match key {
-            _ if options.reset.is_some() => vec![None],
+            _ if options.reset.is_some() || options.setup.is_some() => vec![None],
             "postgres" => migrations::choices(repository, spring, Dialect::Postgres),
             "mysql" => migrations::choices(repository, spring, Dialect::MySql),
             _ => vec![None],
@@ -199,7 +228,7 @@ impl<'a> Setup<'a> {
         if repository.uses(&["starter-data-jpa"]) && !self.variables.contains_key(generate) {
             self.variables.insert(generate.into(), "update".into());
             self.changes.push("tables from Hibernate".into());
-        } else if self.migration.is_none() && options.reset.is_none() {
+        } else if self.migration.is_none() && options.reset.is_none() && options.setup.is_none() {
             let alembic =
                 has_file("alembic.ini").then(|| format!("{python} -m alembic upgrade head"));
             self.migration =
@@ -214,7 +243,7 @@ impl<'a> Setup<'a> {
         }
         let mut name = regex!(r"[^\w-]").replace_all(name, "-").into_owned();
         let reserved = "bootstrap broker registry dir instance inputs http kafka ignore \
-             postgres mysql mongodb redis";
+             postgres mysql mongodb redis s3";
         if is_listed(&name, reserved) || self.stubs.values().any(|known| *known == name) {
             name = format!("api-{}", self.stubs.len() + 1);
         }
@@ -324,7 +353,7 @@ impl<'a> Setup<'a> {
                 }
             };
         }
-        draft.test.set_list("reset", self.migration.as_slice()).comment("Creates the tables.");
+        draft.test.set_list("setup", self.migration.as_slice()).comment("Creates the tables.");
         draft.test.set_list("password-file", &self.password_files());
         let stubs = draft.test.set_list("http", &distinct(self.stubs.values().cloned()));
         stubs.comment(

@@ -274,5 +274,5 @@ fn the_file_leaves_open_what_no_run_has_shown() {
     let partial = file_after(vec![flow("orders", 0..COUNT), flow("refunds", [])]);
     assert!(partial.contains("\n# input = \"orders\""), "{partial}");
     assert!(file_after(vec![flow("orders", [])]).contains("\nvalue = 'EDIT_ME {"));
-    assert!(file_after(Vec::new()).contains("\nNAME = \"EDIT_ME\""));
+    assert!(!file_after(Vec::new()).contains("EDIT_ME"));
 }

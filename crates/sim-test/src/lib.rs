@@ -2,9 +2,10 @@
 //!
 //! `spec` reads the options, and `inputs` builds the records. A `trial` connects the application to
 //! a `cluster`, a `source`, a `sink` and each `dependency`, injects faults, and records a history.
-//! It also runs the `queries` of the invariants.
-//! `search` runs the trials, and `report` words the results. `discovery` chooses the topics from a
-//! first run, and `obstacle` says why such a run has failed. A `recording` saves the trials.
+//! It also runs the `queries` of the invariants, and reads the `files` that the application writes.
+//! `search` runs the trials, and `report` words the results, with the place in the user's `code`.
+//! `discovery` chooses the topics from a first run, and `obstacle` says why such a run has failed.
+//! A `recording` saves the trials.
 //!
 //! The plan, the verdict and the diagnosis are pure functions of histories, in `seedlog-sim-judge`.
 //!
@@ -14,8 +15,10 @@
 #[doc(hidden)]
 pub mod bench;
 mod cluster;
+mod code;
 mod dependency;
 mod discovery;
+mod files;
 mod inputs;
 mod network;
 mod obstacle;
@@ -48,8 +51,10 @@ pub use obstacle::{Obstacle, ObstacleKind, Setting, Step, application_error};
 pub use plan::Shard;
 pub use process::catch_termination;
 pub use recording::{RecordingError, is_trial_recording, judge_recording};
-pub use report::{MergedShards, Outcome, ShardError, ShardResult, merge_shards};
-pub use search::{Console, FirstRunError, SkippableNames, first_run, search, skippable_names};
+pub use report::{Effects, MergedShards, Outcome, ShardError, ShardResult, merge_shards};
+pub use search::{
+    Console, FirstRunError, SkippableNames, first_run, search, skippable_names, try_inputs,
+};
 pub use secrets::SecretDetector;
 pub use spec::{SearchOptions, Spec, StoreOption, Test};
 pub use trial::Note;

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::error::CommandError;
 use super::output::{CommandReport, Output, warn};
 use super::progress;
-use super::test::{DEFAULT_FILE, with_console};
+use super::test::{DEFAULT_FILE, add_log, with_console};
 use crate::run::Verdict;
 
 #[derive(Args, Debug)]
@@ -32,17 +32,26 @@ pub fn command(args: &InitArgs) -> Result<u8, CommandError> {
         result => result?,
     };
     let files = [vec![DEFAULT_FILE.into()], written.other_files].concat().join(" and ");
-    let is_complete = written.marked_line.is_none() && written.disabled_key.is_none();
+    let is_complete = written.marked_line.is_none()
+        && written.disabled_key.is_none()
+        && written.effects.is_none();
     let verdict = if is_complete { Verdict::Held } else { Verdict::Undecided };
     let next = if let Some(line) = written.marked_line {
-        format!("complete line {line} of {DEFAULT_FILE}, then run `sim test`")
+        format!("complete line {line} of {DEFAULT_FILE}, then run `sim test --try`")
+    } else if written.effects.is_some() {
+        format!("add what the application lacks to {DEFAULT_FILE}, then run `sim test --try`")
     } else if let Some(key) = written.disabled_key {
         format!("read the comment at `{key}`; as it is, `sim test` can fail, but cannot hold")
     } else {
         "run `sim test`".into()
     };
-    let Written { text, starts, .. } = written;
-    let text = format!("\n{text}\nwrote:   {files}\nstarts:  {starts}\nnext:    {next}\n");
+    let Written { text, starts, effects, .. } = written;
+    let last_run = effects.map_or_else(String::new, |mut effects| {
+        add_log(&mut effects);
+        effects.text()
+    });
+    let text =
+        format!("\n{text}\n{last_run}wrote:   {files}\nstarts:  {starts}\nnext:    {next}\n");
     let output = Output { json: false, junit: None, html: None };
     Ok(output.write(CommandReport::new(verdict, text, Value::Null))?)
 }

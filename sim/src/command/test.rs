@@ -7,7 +7,9 @@ use std::io::{ErrorKind, IsTerminal, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use seedlog_sim_test::{Console, Note, Outcome, SearchOptions, Shard, Spec, Test, search};
+use seedlog_sim_test::{
+    Console, Effects, Note, Outcome, SearchOptions, Shard, Spec, Test, search, try_inputs,
+};
 
 use super::cli::{ShardChoice, shard};
 use super::error::CommandError;
@@ -30,6 +32,10 @@ pub struct TestArgs {
     /// Repeat the faults of a failure that an earlier test wrote to this file.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["scenario", "faults"])]
     pub replay: Option<PathBuf>,
+    /// Start the application, send one input of each kind, and show what each has caused. It
+    /// injects no faults, and gives no verdict.
+    #[arg(long = "try", conflicts_with_all = ["kafka", "junit", "html", "record", "shard"])]
+    pub is_try: bool,
     /// Run against a real cluster, through a proxy that injects the faults. The test creates and
     /// deletes its topics and groups there, and stops if one of them exists.
     #[arg(long, value_name = "HOST:PORT")]
@@ -60,35 +66,67 @@ pub struct TestArgs {
     pub shard: Option<ShardChoice>,
 }
 
-/// Writes the log of a trial to the current directory, under a new name. Writes its replay file
-/// too, unless the trial was a replay.
-fn save(test: &Test, outcome: &mut Outcome, replayed: Option<&Path>) -> std::io::Result<()> {
-    let Some(scenario) = &outcome.replay else { return Ok(()) };
-    let mut number = 1;
-    let (mut log_file, stem) = loop {
-        let stem = format!("{}-{number}", test.name());
+/// Writes a log to the current directory, and returns its new name without the extension.
+fn save_log<'a>(name: &str, notes: impl IntoIterator<Item = &'a Note>) -> std::io::Result<String> {
+    let mut text = String::new();
+    for Note { at, process, message } in notes {
+        let at = print::seconds(seedlog::time::millis(at.since(seedlog::time::Instant::ZERO)));
+        let process = if process.is_empty() { "sim" } else { process };
+        let _ = writeln!(text, "{at:>9} {process} | {message}");
+    }
+    let mut number = 0;
+    loop {
         number += 1;
+        let stem = format!("{name}-{number}");
         if Path::new(&format!("{stem}.toml")).exists() {
             continue;
         }
         match File::create_new(format!("{stem}.log")) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
-            created => break (created?, stem),
+            created => return created?.write_all(text.as_bytes()).map(|()| stem),
         }
-    };
+    }
+}
+
+/// Writes the log of a trial. Writes its replay file too, unless the trial was a replay.
+fn save(test: &Test, outcome: &mut Outcome, replayed: Option<&Path>) -> std::io::Result<()> {
+    let Some(scenario) = &outcome.replay else { return Ok(()) };
+    let stem = save_log(test.name(), outcome.timeline())?;
     let replay = replayed.map_or(format!("{stem}.toml"), |path| path.display().to_string());
     if replayed.is_none() {
         File::create_new(&replay)?.write_all(scenario.as_bytes())?;
     }
-    let mut text = String::new();
-    for Note { at, process, message } in outcome.timeline() {
-        let at = print::seconds(seedlog::time::millis(at.since(seedlog::time::Instant::ZERO)));
-        let process = if process.is_empty() { "sim" } else { process };
-        let _ = writeln!(text, "{at:>9} {process} | {message}");
-    }
-    log_file.write_all(text.as_bytes())?;
     outcome.set_files(&replay, Some(&format!("{stem}.log")));
     Ok(())
+}
+
+/// Writes the application's output to a file, if it has printed anything, and names that.
+pub fn add_log(effects: &mut Effects) {
+    if effects.log.iter().any(|note| !note.process.is_empty()) {
+        match save_log(&effects.name, &effects.log) {
+            Ok(stem) => effects.add_row("log", format!("{stem}.log")),
+            Err(error) => {
+                warn(&format!("sim: cannot write the log to the current directory: {error}"))
+            }
+        }
+    }
+}
+
+/// Shows what one input of each kind causes. The exit code says whether they had outputs.
+fn try_once(test: &Test, args: &TestArgs, output: &Output<'_>) -> Result<u8, CommandError> {
+    let mut effects = match with_console(args.verbose, |console| try_inputs(test, console)) {
+        Err(_) if progress::is_interrupted() => {
+            warn("sim: interrupted");
+            return Ok(progress::INTERRUPTED);
+        }
+        result => result.map_err(|error| CommandError::Test(error.to_string()))?,
+    };
+    add_log(&mut effects);
+    if effects.has_outputs {
+        effects.add_row("next", "this is no verdict; to test with faults, leave out --try".into());
+    }
+    let verdict = if effects.has_outputs { Verdict::Held } else { Verdict::Undecided };
+    Ok(output.write(CommandReport::new(verdict, effects.text(), effects.json()))?)
 }
 
 fn report(name: &str, mut outcome: Outcome, has_page: bool) -> CommandReport {
@@ -244,6 +282,9 @@ pub fn command(args: &TestArgs) -> Result<u8, CommandError> {
             ));
             servers.iter().for_each(|server| warn(&format!("  {server}")));
         }
+    }
+    if args.is_try {
+        return try_once(&test, args, &output);
     }
     let mut outcome = match search_with_consent(&mut test, args) {
         Err(_) if progress::is_interrupted() => {

@@ -39,6 +39,10 @@ fn side_effect(mode: &str, argument: &str, order: &ConsumedRecord) -> io::Result
         "calls" => TcpStream::connect(argument)?.write_all(order.as_bytes()),
         "throws" => writeln!(io::stderr(), "ERROR cannot store {order}"),
         "prints" => writeln!(io::stderr(), "{}", fs::read_to_string(argument)?),
+        "needs" if !Path::new(argument).exists() => {
+            writeln!(io::stderr(), "ERROR {argument} is missing")?;
+            std::process::exit(1)
+        }
         "appends" => {
             let mut file = File::options().create(true).append(true).open(Path::new(argument))?;
             file.write_all(format!("{order}\n").as_bytes())

@@ -4,6 +4,10 @@
 mod application;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod clock;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod findings;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod fixtures;
 mod isolation;
 mod kafka;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]

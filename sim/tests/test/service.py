@@ -1,8 +1,11 @@
-"""Copies orders to invoices. The argument chooses a way in which it depends on time."""
+"""Copies orders to invoices. The argument chooses a bug, or a way to depend on time."""
 
 import os
 import sys
+import threading
 import time
+import traceback
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 from confluent_kafka import Consumer, Producer
@@ -13,12 +16,26 @@ producer = Producer({**servers, "delivery.timeout.ms": 200_000})
 consumer = Consumer(
     {**servers, "group.id": "copy", "auto.offset.reset": "earliest", "enable.auto.commit": False}
 )
+has_failed = threading.Event()
 
 
-def on_delivery(error, _message):
+class Health(BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(503 if mode == "stops" and has_failed.is_set() else 200)
+        self.end_headers()
+
+
+def on_delivery(error, message):
     if not error or mode == "drops":
         return
-    if mode == "hangs":
+    has_failed.set()
+    if mode == "logs":
+        try:
+            raise RuntimeError(f"cannot send {message.value()}")
+        except RuntimeError:
+            traceback.print_exc()
+            return
+    if mode in ("hangs", "stops"):
         time.sleep(1_000_000)
     if mode == "reads-uptime":
         Path("/proc/uptime").read_text()
@@ -26,6 +43,9 @@ def on_delivery(error, _message):
 
 
 is_traced = "TracerPid:\t0" not in Path("/proc/self/status").read_text()
+if "PORT" in os.environ:
+    health = HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Health)
+    threading.Thread(target=health.serve_forever, daemon=True).start()
 consumer.subscribe(["orders"])
 while True:
     orders = consumer.consume(100, timeout=0 if mode == "spins" else 0.2)

@@ -102,7 +102,9 @@ fn a_failed_check_differs_from_one_that_cannot_run() {
 #[test]
 fn a_file_with_tokens_is_an_output_unless_it_is_waived() {
     let directory = project("files");
-    let mode = ["appends", "{dir}/ledger"];
+    let judged = test_one_kill(&directory, &[], &["appends", "{dir}/ledger"]);
+    expect(judged, 0, "file {dir}/ledger by tokens");
+    let mode = ["appends", "ledger"];
     expect(test_one_kill(&directory, &[], &mode), 3, "--ignore-file");
     expect(test_one_kill(&directory, &["--ignore-file", mode[1]], &mode), 0, "held");
 }

@@ -22,8 +22,8 @@ fn is_variable_file(file: &File) -> bool {
         && !file.has_extension("json md yml yaml")
 }
 
-/// Returns the variables from `.env` files and from Compose, without their secrets.
-pub fn documented(repository: &Repository) -> Settings {
+/// Returns the variables from the `.env` files, without their secrets.
+fn in_files(repository: &Repository) -> Settings {
     let mut files: Vec<&File> =
         repository.files.iter().filter(|file| is_variable_file(file)).collect();
     let home = repository.current.join(&repository.home);
@@ -40,6 +40,19 @@ pub fn documented(repository: &Repository) -> Settings {
     for (name, value) in known.iter_mut().filter(|entry| !entry.1.is_empty()) {
         *value = public_value(name, value);
     }
+    known
+}
+
+/// Returns the names in `.env` files and in the application's Compose service.
+pub fn mentioned(repository: &Repository) -> Vec<String> {
+    let known = in_files(repository);
+    let names = compose::environment(repository, &known).into_keys().chain(known.into_keys());
+    names.filter(|name| is_for_application(name)).collect()
+}
+
+/// Returns the variables from `.env` files and from Compose, without their secrets.
+pub fn documented(repository: &Repository) -> Settings {
+    let known = in_files(repository);
     let mut variables = known.clone();
     let of_service = compose::environment(repository, &known);
     variables.extend(of_service.into_iter().filter(|entry| !entry.1.is_empty()));

@@ -4,7 +4,7 @@ mod write;
 
 use std::collections::{BTreeSet, VecDeque};
 
-use seedlog_sim_test::{Discovery, FirstRun, FirstRunError, Question, TopicRole};
+use seedlog_sim_test::{Discovery, Effects, FirstRun, FirstRunError, Question, TopicRole};
 
 use crate::feed::Feed;
 use crate::input::{Candidate, Catalog};
@@ -18,6 +18,8 @@ const MAX_RUNS: usize = 16;
 const MAX_FAILURES: usize = 4;
 /// The same if another one works, or may work.
 const MAX_FAILURES_OF_ALTERNATIVE: usize = 2;
+
+const MAX_UNSET: usize = 30;
 
 pub struct Planner<'a> {
     context: Context<'a>,
@@ -254,6 +256,19 @@ impl<'a> Planner<'a> {
         self.abandoned.append(&mut self.feeds);
         self.feeds.push(route);
         true
+    }
+
+    /// Describes the last run if no input has had an output.
+    pub fn failed_run(&self) -> Option<Effects> {
+        let mut effects = (!self.works()).then(|| self.result.effects.clone())?;
+        let mut unset = self.setup.unset_variables();
+        unset.retain(|name| !self.result.preset_variables.contains(&name.as_str()));
+        if !unset.is_empty() {
+            let rest = unset.split_off(unset.len().min(MAX_UNSET)).len();
+            let more = if rest > 0 { format!(", and {rest} more") } else { String::new() };
+            effects.add_row("unset", format!("the repository mentions {}{more}", unset.join(", ")));
+        }
+        Some(effects)
     }
 
     fn works(&self) -> bool {

@@ -123,6 +123,8 @@ impl Planner<'_> {
         if self.works() {
             self.setup.prune(&self.result.run);
             self.write_working(&mut draft, options);
+        } else {
+            self.setup.remove_unread_variables(&Log::whole(&self.result.run));
         }
         self.setup.write(&mut draft, path_for);
         for attempt in self.refused() {
@@ -209,7 +211,7 @@ impl Planner<'_> {
         self.declare_topics(draft, &working, outputs);
     }
 
-    /// Marks the one line that is most likely to be in the way.
+    /// Marks the line that the run has shown to be in the way, if there is one.
     fn write_unfinished(&self, draft: &mut Draft, options: &Options) {
         let run = &self.result.run;
         let log = Log::whole(run);
@@ -231,7 +233,7 @@ impl Planner<'_> {
         let error = quote(best.map_or_else(|| log.error(), |best| best.error.clone()).as_ref());
         if let Some(key) = self.setup.database().filter(|_| log.lacks_table()) {
             let step = "Name a file of SQL that creates the tables. Or write true, and \
-                 add reset = \"YOUR MIGRATION COMMAND\".";
+                 add setup = \"YOUR MIGRATION COMMAND\".";
             draft.test.set(key, "schema.sql").mark([step.into(), error]);
         } else if self.setup.rejected_response.is_some() {
             draft.notes.extend(["No input has had an output yet; see `body`.".into(), error]);
@@ -243,17 +245,10 @@ impl Planner<'_> {
             let last = best.last_line.as_ref().filter(|_| best.error.is_none());
             let seen = last.map_or(error, |line| format!("The application's last line: {line}"));
             value.mark([input_step(best), seen]);
-        } else if run.exit.is_none() && !run.listeners.is_empty() && self.feeds.is_empty() {
-            let step = "The application listens on a port, and read no topic. Name the \
-                 request that makes it write a record; `value` is its body.";
-            draft.test.set("input-http", "POST /path").mark([step.into(), error]);
+        } else if let Some(name) = self.setup.missing_variable(&log) {
+            draft.table(ENV).set(&name, "").mark(["Set this variable.".into(), error]);
         } else {
-            let name = log.missing_variables().into_iter().next().unwrap_or("NAME".into());
-            let step = "The application got no inputs. Set the variable that it lacks. Or fix the \
-                        error in another way, remove this file, and run `sim init` again.";
-            let seen =
-                self.result.failure.as_ref().map(|failure| format!("The last run: {failure}"));
-            draft.table(ENV).set(&name, "").mark([step.into(), seen.unwrap_or(error)]);
+            draft.notes.push("The application got no inputs. `sim test --try` shows why.".into());
         }
     }
 }

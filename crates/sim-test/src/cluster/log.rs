@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rustc_hash::FxBuildHasher;
 use seedlog::ids::{NodeId, Offset};
-use seedlog::record::{BatchHeader, RecordView};
+use seedlog::record::{BatchHeader, RecordView, varint};
 use seedlog::time::{Instant, Timestamp};
 use seedlog_sim_live::for_each_record;
 
@@ -15,8 +15,8 @@ use super::CommittedRecords;
 use super::producer::Origin;
 use super::recorder::{Fingerprint, Recorder};
 use crate::history::{Destination, History, Logged, Observation, Partition, Record};
-use crate::inputs::RecordKind;
-use crate::spec::Test;
+use crate::inputs::{Header, RecordKind};
+use crate::spec::{StoredRecord, Test};
 
 const RECENT_UPDATES: usize = 500;
 
@@ -33,6 +33,35 @@ impl LogBatch {
     pub fn is_control(&self) -> bool {
         BatchHeader::parse(&self.bytes).is_ok_and(|header| header.is_control())
     }
+
+    pub fn stored_records(&self, partition: i32) -> Vec<StoredRecord> {
+        let mut records = Vec::new();
+        for_each_record(std::slice::from_ref(&self.bytes), |_, record| {
+            records.push(StoredRecord {
+                partition,
+                key: record.key.map(Into::into),
+                value: record.value.map(Into::into),
+                headers: headers_in(record.headers).unwrap_or_default(),
+            });
+        });
+        records
+    }
+}
+
+fn headers_in(bytes: &[u8]) -> Option<Vec<Header<Vec<u8>>>> {
+    let mut at = 0;
+    let count = varint::read(bytes, &mut at)?;
+    // The length of null is -1.
+    let mut field = || {
+        let length = usize::try_from(varint::read(bytes, &mut at)?).ok()?;
+        at += length;
+        bytes.get(at - length..at).map(Vec::from)
+    };
+    let headers = (0..count).map(|_| {
+        let name = String::from_utf8_lossy(&field()?).into();
+        Some(Header { name, value: field() })
+    });
+    headers.collect()
 }
 
 pub struct LogUpdate {

@@ -20,6 +20,7 @@ use seedlog_sim_live::Control;
 use crate::history::{History, Name, Partition};
 use crate::inputs::Input;
 use crate::instance::Instance;
+use crate::spec::StoredTopic;
 pub use committed::{CommittedRecord, CommittedRecords};
 pub use error::ClusterError;
 pub use kafka::{KafkaCluster, Target as Kafka, TargetError};
@@ -98,6 +99,11 @@ pub trait Cluster {
 
     /// Returns what [`Cluster::read`] has found for the queries of invariants.
     fn committed(&mut self) -> &mut CommittedRecords;
+
+    /// Returns the user's topics, if the cluster is simulated and all their records are decided.
+    fn stored_topics(&self) -> Option<Vec<StoredTopic>> {
+        None
+    }
 
     /// Fails if the whole test must stop.
     fn check(&self) -> Result<(), ClusterError> {

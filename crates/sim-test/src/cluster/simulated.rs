@@ -8,6 +8,7 @@ use std::time::Duration;
 use seedlog::event::TransactionState;
 use seedlog::ids::PartitionId;
 use seedlog::message::Request;
+use seedlog::message::admin::ConfigResource;
 use seedlog::time::Instant;
 use seedlog_clock::Clock;
 use seedlog_logins::ClusterLogins;
@@ -28,7 +29,7 @@ use crate::event::EventKind;
 use crate::history::{History, Logged, Name, Partition};
 use crate::inputs::{Input, Inputs};
 use crate::instance::Instance;
-use crate::spec::Test;
+use crate::spec::{StoredTopic, Test};
 
 pub struct SimulatedCluster<'a> {
     test: &'a Test,
@@ -293,6 +294,32 @@ impl Cluster for SimulatedCluster<'_> {
         }
         self.recorder.confirm_commits(history, now);
         Ok(())
+    }
+
+    fn stored_topics(&self) -> Option<Vec<StoredTopic>> {
+        let image = checkers(&self.driver.session.run).image();
+        let mut topics = Vec::new();
+        for (id, topic) in image.topics.iter().filter(|(_, topic)| !topic.name.starts_with("__")) {
+            let mut records = Vec::new();
+            for (index, _) in (0..).zip(&topic.partitions) {
+                let partition = Partition { topic: topic.name.clone(), index };
+                let batches =
+                    self.new_batches(PartitionId { topic: *id, partition: index }, &partition)?;
+                for batch in batches.iter().filter(|batch| !batch.is_control()) {
+                    if batch.state? == Logged::Readable {
+                        records.extend(batch.stored_records(index));
+                    }
+                }
+            }
+            let config = image.configs.get(&ConfigResource::Topic(topic.name.clone()));
+            topics.push(StoredTopic {
+                name: topic.name.clone(),
+                partitions: topic.partitions.len(),
+                config: config.cloned().unwrap_or_default(),
+                records,
+            });
+        }
+        Some(topics)
     }
 
     fn check(&self) -> Result<(), ClusterError> {

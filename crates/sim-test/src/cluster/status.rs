@@ -48,7 +48,7 @@ pub struct LookupTimes {
 
 /// Returns whether a topic is an input, or may connect two processes.
 pub fn may_bring_work(test: &Test, topic: &str) -> bool {
-    let is_preloaded = test.preloads.iter().any(|preload| *preload.topic.name == *topic);
+    let is_preloaded = test.filled_topics().any(|name| **name == *topic);
     test.is_input(topic) || (test.processes.len() > 1 && !is_preloaded)
 }
 

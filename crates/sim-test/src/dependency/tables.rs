@@ -200,6 +200,12 @@ impl TrialStores {
         lock(&self.shared).servers.iter().map(function).collect()
     }
 
+    /// Gives up the servers, which keep running.
+    pub fn take_servers(&mut self) -> Vec<Box<dyn TrialStore>> {
+        self.sessions.clear();
+        lock(&self.shared).servers.drain(..).map(|server| server.store).collect()
+    }
+
     /// Returns all data of a store without SQL, after any read in progress.
     pub fn read_all(&self, index: usize) -> Result<Option<stores::Snapshot>, StoreError> {
         lock(&self.shared).servers[index].store.read_all()

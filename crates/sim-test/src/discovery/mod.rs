@@ -14,6 +14,7 @@ mod question;
 mod tests;
 
 use crate::obstacle::Obstacle;
+use crate::report::Effects;
 pub use choice::{Given, TopicChoice, TopicRole, TopicsSeen};
 pub use first_run::{Exit, FirstRun, InputCounts, StubCall, TopicUse};
 pub use flow::Flow;
@@ -33,4 +34,8 @@ pub struct Discovery {
     pub obstacle: Option<Obstacle>,
     /// The same as text.
     pub failure: Option<String>,
+    /// What the first input of each topic has caused.
+    pub effects: Effects,
+    /// The variables that the test sets by itself.
+    pub preset_variables: Vec<&'static str>,
 }

@@ -13,6 +13,7 @@ use seedlog_sim_world::value::parse_duration;
 
 use super::codec::Codecs;
 use super::error::InputError;
+use super::generator::Generators;
 use super::pattern::{Builder, Pattern};
 use super::steps::StepLoader;
 use super::template::{KEYS, Template, Values, unknown_placeholder};
@@ -24,6 +25,8 @@ use crate::spec::{Preload, Test, Topic, Transport};
 
 const DEFAULT_COUNT: usize = 200;
 const DEFAULT_ENTITIES: usize = 24;
+/// The most lines of a file that `--try` sends.
+const MAX_KINDS: usize = 10;
 /// The bytes that one trial may write, unless two passes need more.
 const TRIAL_SIZE: usize = 64_000_000;
 const DEFAULT_TIME_STEP: i64 = 100;
@@ -101,7 +104,7 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
     let spec = &test.spec;
     let topics = if test.has_steps() { Vec::new() } else { test.origins() };
     let cycle = test.sequences.last().map_or(topics.len(), |last| last.slots.end);
-    let mut registry = Registry::default();
+    let mut registry = test.fixtures.registry.clone();
     let max_count = MAX_COUNT / cycle;
     let check_count = |count: usize| match (1..=max_count).contains(&count) {
         true => Ok(count),
@@ -114,9 +117,15 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
     let path = if test.has_steps() { Template::default() } else { http_path(test, &topics)? };
     let mut streams = Vec::new();
     let mut warnings = Vec::new();
-    let steps =
-        StepLoader { test, codecs: &mut codecs, registry: &mut registry, streams: &mut streams }
-            .load()?;
+    let mut generators = Generators::new(test, workspace);
+    let loader = StepLoader {
+        test,
+        codecs: &mut codecs,
+        registry: &mut registry,
+        streams: &mut streams,
+        generators: &mut generators,
+    };
+    let steps = loader.load()?;
     let mut count = if test.has_steps() { DEFAULT_ENTITIES.min(max_count) } else { 0 };
     for name in &topics {
         let format = &spec.format_of_input(name);
@@ -143,9 +152,12 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
         let topic = topic.unwrap_or(Topic { name: name.clone(), partitions: CONNECTIONS });
         streams.push(Stream { topic, patterns, key_positions: Vec::new(), span, step: None });
     }
-    let count = check_count(spec.count.unwrap_or(count))?;
+    let kinds = streams.iter().map(|stream| stream.patterns.len()).fold(1, usize::max);
+    let given = if test.sends_one_of_each { Some(kinds.min(MAX_KINDS)) } else { spec.count };
+    let count = check_count(given.unwrap_or(count))?;
     // The topics of a join need the partitioner that the application expects.
-    if let ([only], []) = (&mut streams[..], &test.preloads[..])
+    if let [only] = &mut streams[..]
+        && test.filled_topics().next().is_none()
         && !test.has_steps()
     {
         only.key_positions = key_positions(only, count);
@@ -162,6 +174,7 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
         has_times: patterns
             .any(|it| it.timestamp.is_some() || it.templates().any(Template::has_event_time)),
         preloads: preloads.collect::<Result<_, InputError>>()?,
+        fixtures: test.fixtures.clone(),
         streams: streams.into(),
         path,
         steps,
@@ -180,7 +193,10 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
         limits: topic_limits(test)?,
         warnings,
     };
-    inputs.check(test).map(|()| inputs)
+    inputs.check(test)?;
+    // The commands have registered the schemas of their first records.
+    inputs.registry = generators.registry().unwrap_or(inputs.registry);
+    Ok(inputs)
 }
 
 /// The topics of a join must keep their numbers of partitions. For HTTP, they are connections.

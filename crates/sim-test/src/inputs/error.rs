@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use super::generator::GeneratorError;
 use super::tokens::TokenCollision;
 use super::{MAX_COUNT, MAX_SIZE};
 use crate::process::ProcessError;
@@ -30,6 +31,8 @@ pub enum InputError {
     Schema(String),
     #[error(transparent)]
     Command(#[from] ProcessError),
+    #[error("command: {0}")]
+    Generator(#[from] GeneratorError),
     #[error(transparent)]
     Placeholder(#[from] PlaceholderError),
     #[error(transparent)]

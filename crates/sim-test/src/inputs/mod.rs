@@ -3,7 +3,7 @@
 //! `source` reads lines, which may each be a `sample`. `pattern` makes a `template` for each part
 //! of a record, and a `codec` encodes it. `build` checks all that before the first trial. `decode`
 //! reads outputs. The result is a `record`, from which a `bad` one can be derived. `steps` also
-//! `bind` the values of an entity.
+//! `bind` the values of an entity, or ask the user's `generator` for a record.
 
 mod bad;
 mod bind;
@@ -11,6 +11,7 @@ mod build;
 mod codec;
 mod decode;
 mod error;
+mod generator;
 mod json;
 mod pattern;
 mod record;
@@ -50,7 +51,7 @@ pub use self::tokens::{COMMON_PREFIX_TOKENS, Finder, entity_number, token, uuid}
 pub use crate::fault::{Defect, MAX_PADDED_BYTES};
 use crate::history::{Control, Partition};
 use crate::secrets::Secret;
-use crate::spec::{Framing, Test, Topic};
+use crate::spec::{Fixtures, Framing, Test, Topic};
 
 const MAX_COUNT: usize = 10_000;
 /// The limit of the key, the value and the headers of one input together.
@@ -80,6 +81,7 @@ pub struct Stream {
 pub struct Inputs {
     streams: Arc<[Stream]>,
     preloads: Arc<[Stream]>,
+    fixtures: Arc<Fixtures>,
     steps: Vec<Vec<Arc<StepTemplates>>>,
     /// The path of `--input-http`.
     path: Template,
@@ -347,7 +349,7 @@ impl Inputs {
         Some(self.codecs(&self.streams[0].topic.name).value.as_ref()?.schema.format())
     }
 
-    /// Returns the records of `--preload`. They are older than all inputs.
+    /// Returns the records of `--preload` and `--setup`. They are older than all inputs.
     pub fn preloaded(&self) -> Result<Vec<Input>, InputError> {
         let samples = self.streams.iter().flat_map(|it| &it.patterns).filter_map(|it| it.timestamp);
         let timestamp = Some((samples.fold(self.first_time, i64::min) - 1).max(0));
@@ -357,6 +359,18 @@ impl Inputs {
                 let values = Values { index, ..Values::default() };
                 records.push(Input { timestamp, ..self.render(stream, &values)? });
             }
+        }
+        for topic in &self.fixtures.topics {
+            records.extend(topic.records.iter().cloned().map(|record| Input {
+                number: None,
+                kind: RecordKind::Regular,
+                partition: Partition { topic: topic.name.clone(), index: record.partition },
+                key: record.key,
+                value: record.value,
+                headers: record.headers,
+                timestamp,
+                format: BatchFormat::default(),
+            }));
         }
         Ok(records)
     }

@@ -6,9 +6,11 @@ use std::sync::Arc;
 use seedlog::config::suggestion;
 use seedlog::ids::TopicName;
 use seedlog_schemas::Registry;
+use serde_json::Map;
 
 use super::bind::{Captures, Syntax, plain};
 use super::codec::Codecs;
+use super::generator::{Generator, Generators};
 use super::pattern::{Builder, Pattern};
 use super::template::{Template, Values};
 use super::tokens::{entity_number, entity_uuid};
@@ -30,6 +32,15 @@ pub struct StepTemplates {
     first: usize,
     /// Whether its record has a captured value.
     has_captures: bool,
+    generated: Option<Generated>,
+}
+
+/// The source of a step whose command builds its records.
+#[derive(Debug)]
+struct Generated {
+    generator: Arc<Generator>,
+    /// The fields of each request. What earlier steps capture is 0 until they have run.
+    request: Captures,
 }
 
 /// One copy of a step for one entity.
@@ -57,6 +68,14 @@ impl Bindings<'_> {
             ("entity:uuid".into(), entity_uuid(self.entity)),
             ("copy".into(), (self.copy + 1).to_string()),
         ])
+    }
+
+    fn with_input(self, input: usize, index: usize) -> BTreeMap<String, String> {
+        let mut all = self.built_in();
+        all.insert("token".into(), token(input));
+        all.insert("uuid".into(), uuid(input));
+        all.insert("index".into(), (index + 1).to_string());
+        all
     }
 
     fn fill(self, template: &Template, syntax: Syntax) -> Result<Template, InputError> {
@@ -95,14 +114,25 @@ impl StepTemplates {
         Ok(pattern)
     }
 
+    /// Returns the pattern of one record. The step's key applies unless its command has one.
+    fn record(&self, bindings: Bindings<'_>, values: &Values) -> Result<Pattern, InputError> {
+        let mut pattern = self.bound_pattern(bindings)?;
+        let Some(Generated { generator, request }) = &self.generated else { return Ok(pattern) };
+        let mut request = Map::from_iter(request.clone());
+        let variables = bindings.with_input(values.number, values.index);
+        request.extend(variables.into_iter().map(|(name, value)| (name, value.into())));
+        request.extend(bindings.captures.clone());
+        let record = generator.record(request);
+        let record = record.map_err(|error| InputError::from(error).at(&pattern.location))?;
+        pattern.headers.extend(record.headers);
+        Ok(Pattern { key: record.key.or(pattern.key), value: record.value, ..pattern })
+    }
+
     /// Returns a value before a schema encodes it, and without its captured values.
     pub fn text_of_value(&self, values: &Values) -> Vec<u8> {
         let copy = values.number - values.first_number - self.first;
-        let pattern = self.bound_pattern(Bindings {
-            entity: values.first_number + self.entity,
-            copy,
-            captures: &Captures::new(),
-        });
+        let entity = values.first_number + self.entity;
+        let pattern = self.record(Bindings { entity, copy, captures: &Captures::new() }, values);
         pattern.ok().and_then(|pattern| Some(pattern.value?.render(values))).unwrap_or_default()
     }
 
@@ -130,14 +160,15 @@ impl StepTemplates {
 }
 
 /// Loads the templates of all steps.
-pub struct StepLoader<'a> {
+pub struct StepLoader<'a, 'g> {
+    pub generators: &'a mut Generators<'g>,
     pub test: &'a Test,
     pub codecs: &'a mut BTreeMap<TopicName, Codecs>,
     pub registry: &'a mut Registry,
     pub streams: &'a mut Vec<Stream>,
 }
 
-impl StepLoader<'_> {
+impl StepLoader<'_, '_> {
     /// Steps with one topic can have different schemas.
     fn load_codecs(&mut self, step: &EntityStep) -> Result<TopicName, InputError> {
         let name = TopicName::from(step.label.replace(' ', "-"));
@@ -196,11 +227,16 @@ impl StepLoader<'_> {
             entity,
             first: step.slots.start,
             has_captures: false,
+            generated: None,
         })
     }
 
     /// Returns the templates of each sequence, and adds a stream for each input of a cycle.
     pub fn load(mut self) -> Result<Vec<Vec<Arc<StepTemplates>>>, InputError> {
+        // The registry of the commands starts with the schemas of all steps.
+        for step in self.test.sequences.iter().flat_map(|sequence| &sequence.steps) {
+            self.load_codecs(step).map_err(|error| error.at(&step.place))?;
+        }
         let mut all = Vec::new();
         for sequence in &self.test.sequences {
             // `{orders.token}` names a step of the same sequence.
@@ -218,6 +254,12 @@ impl StepLoader<'_> {
                     .load_step(step, sequence.slots.start, &topics)
                     .map_err(|error| error.at(&step.place))?;
                 templates.check_placeholders(&captures).map_err(|error| error.at(&step.place))?;
+                if let Some(command) = &step.generator {
+                    let mut request = captures.clone();
+                    request.insert("topic".into(), (*step.origin).into());
+                    let generator = self.generators.start(command, self.registry)?;
+                    templates.generated = Some(Generated { generator, request });
+                }
                 captures.extend(step.capture.keys().map(|name| (name.clone(), 0.into())));
                 let templates = Arc::new(templates);
                 let topic =
@@ -255,17 +297,9 @@ impl Inputs {
             self.codecs(&step.codecs)
         };
         let render = |copy: usize| {
-            let pattern = step.bound_pattern(Bindings {
-                entity: values.first_number + step.entity,
-                copy,
-                captures,
-            })?;
-            self.render_pattern(
-                stream,
-                &pattern,
-                codecs,
-                &Values { number: values.first_number + step.first + copy, ..*values },
-            )
+            let bindings = Bindings { entity: values.first_number + step.entity, copy, captures };
+            let values = Values { number: values.first_number + step.first + copy, ..*values };
+            self.render_pattern(stream, &step.record(bindings, &values)?, codecs, &values)
         };
         let first = render(0)?;
         let copy @ 1.. = values.number - values.first_number - step.first else { return Ok(first) };
@@ -291,11 +325,9 @@ impl Inputs {
 
     /// Returns the placeholders of a step's command, which the shell gets as quoted words.
     pub fn step_variables(&self, id: StepId, captures: &Captures) -> BTreeMap<String, String> {
-        let mut all = Bindings { entity: id.entity, copy: id.copy, captures }.built_in();
         let input = id.input.unwrap_or(id.entity);
-        all.insert("token".into(), token(input));
-        all.insert("uuid".into(), uuid(input));
-        all.insert("index".into(), (self.values(input).index + 1).to_string());
+        let bindings = Bindings { entity: id.entity, copy: id.copy, captures };
+        let mut all = bindings.with_input(input, self.values(input).index);
         all.extend(captures.iter().map(|(name, value)| (name.clone(), plain(value))));
         all
     }

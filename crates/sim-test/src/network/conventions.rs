@@ -148,7 +148,8 @@ pub fn is_named(to: &HostPort, service: &str) -> bool {
 
 /// Returns the kind of server for which a port is reserved.
 pub fn kind_by_port(port: u16) -> Option<ServerKind> {
-    if let Some(product) = PRODUCTS.iter().find(|product| product.default_port == port) {
+    if let Some(product) = PRODUCTS.iter().find(|product| product.default_port == port && port != 0)
+    {
         return Some(ServerKind::Store(product));
     }
     Some(ServerKind::Other(match port {
@@ -180,6 +181,14 @@ pub fn is_registry(to: &HostPort, request: Option<&RequestLine>) -> bool {
     let is_listing = |request: &RequestLine| request.method == "GET" && request.path == "/subjects";
     mentions(to, &["schema-registry", "schemaregistry", "schema_registry", "karapace", "psrc-"])
         || (to.port == REGISTRY_PORT && request.is_some_and(is_listing))
+}
+
+/// Returns whether an address is that of Amazon S3, or has the name of a replacement for it.
+pub fn is_object_store(to: &HostPort) -> bool {
+    let is_s3 = |label: &str| label == "s3" || label.starts_with("s3-");
+    (to.host.ends_with(".amazonaws.com") && to.host.split('.').any(is_s3))
+        || is_named(to, "s3")
+        || is_named(to, "minio")
 }
 
 /// Returns the likely kind of a server whose client is silent, or starts with TLS.

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use seedlog_stores::Product;
+use seedlog_stores::{Product, S3};
 
 use super::conventions::{
-    TELEMETRY_UDP_PORTS, exemption, is_named, is_registry, is_system_socket, kind_by_port,
-    likely_kind,
+    TELEMETRY_UDP_PORTS, exemption, is_named, is_object_store, is_registry, is_system_socket,
+    kind_by_port, likely_kind,
 };
 use super::{ConnectionAttempt, FirstPacket, ServerKind};
 use crate::history::{ConnectionOutcome, HostPort, TrialServer};
@@ -110,6 +110,7 @@ impl Routes {
             TrialServer::Registry => true,
             TrialServer::Dependency(name) => {
                 self.services.iter().any(|service| service.name == *name && is_http(service))
+                    || (self.products.contains(&&S3) && **name == *S3.name)
             }
             TrialServer::Kafka | TrialServer::Process(_) | _ => false,
         }
@@ -153,6 +154,9 @@ impl Routes {
             ServerKind::Store(product) => {
                 let is_in_test = self.products.contains(&product);
                 is_in_test.then(|| TrialServer::Dependency(product.name.into()))
+            }
+            _ if self.products.contains(&&S3) && is_object_store(to) => {
+                Some(TrialServer::Dependency(S3.name.into()))
             }
             ServerKind::Http | ServerKind::Tls | ServerKind::Other(_) | ServerKind::Unknown => None,
         };

@@ -282,7 +282,8 @@ impl Facts<'_> {
             return None;
         }
         let port = observations.ports.first()?;
-        let purpose = format!("it listens on port {port}; to send requests instead of records");
+        let purpose =
+            format!("it listens on port {port}; if its inputs are requests, and not records");
         Some(ObstacleKind::Topics.with(self.given.suggest(&purpose, "input-http", "POST /PATH")?))
     }
 

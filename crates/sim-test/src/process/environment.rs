@@ -50,7 +50,7 @@ const BROKER_VARIABLES: &[&str] = &[
     "KAFKA_SERVERS",
     "Kafka__BootstrapServers",
 ];
-const REGISTRY_VARIABLES: &[&str] = &[
+pub(super) const REGISTRY_VARIABLES: &[&str] = &[
     "SCHEMA_REGISTRY_URL",
     "KAFKA_SCHEMA_REGISTRY_URL",
     "MP_MESSAGING_CONNECTOR_SMALLRYE_KAFKA_SCHEMA_REGISTRY_URL",
@@ -170,14 +170,16 @@ impl Parameters {
         {
             set(REGISTRY_VARIABLES, &self.registry);
         }
-        if let Some(port) = self.http_port.filter(|_| test.transport != Transport::Kafka) {
+        let needs_port = test.transport != Transport::Kafka
+            || (test.liveness.is_some() && self.network.is_none());
+        if let Some(port) = self.http_port.filter(|_| needs_port) {
             set(&["PORT"], &port.to_string());
             // Isolated processes may call each other at their configured ports.
             if self.network.is_none() || test.processes.len() == 1 {
                 set(PORT_OVERRIDES, &port.to_string());
             }
         }
-        if !test.spec.http.is_empty() {
+        if !test.spec.http.is_empty() || test.options.s3 {
             let names = ["no_proxy", "NO_PROXY"];
             let hosts = names.iter().flat_map(std::env::var).chain(["127.0.0.1".into()]);
             set(&names, &hosts.collect::<Vec<String>>().join(","));

@@ -186,7 +186,7 @@ impl<'a> Group<'a> {
     }
 
     /// Returns the status of the first process once it has exited, and kills the others.
-    pub(super) fn finish(&mut self) -> Option<ExitStatus> {
+    pub fn finish(&mut self) -> Option<ExitStatus> {
         let status = self.status()?;
         self.signal(Signal::SIGKILL);
         wait_until(LOG_TIMEOUT, || self.log_reader.is_finished());

@@ -10,7 +10,7 @@ use seedlog_clock::Clock;
 
 use super::{InputErrors, lock};
 use crate::history::ErrorCounts;
-use crate::obstacle::count_error;
+use crate::obstacle::{application_error, count_error};
 use crate::secrets::{Redacted, Secrets};
 
 /// A log keeps its start, which shows the configuration, and its end, which shows the failure.
@@ -112,6 +112,13 @@ impl Log {
     /// Returns the last line as the end of an error message.
     pub fn error_suffix(&self) -> String {
         self.lines().pop().map(|(_, line)| format!(": {line}")).unwrap_or_default()
+    }
+
+    /// Does the same with its main error, if it has logged any.
+    pub fn cause_suffix(&self) -> String {
+        let lines = self.lines();
+        let error = application_error(&Vec::from_iter(lines.iter().map(|(_, line)| line.as_str())));
+        error.map_or_else(|| self.error_suffix(), |error| format!(": {error}"))
     }
 
     pub fn lines(&self) -> Vec<(Instant, String)> {

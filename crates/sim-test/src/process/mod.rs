@@ -2,6 +2,8 @@
 
 mod addresses;
 mod descendants;
+mod dialog;
+mod dump;
 mod environment;
 mod error;
 mod group;
@@ -10,6 +12,7 @@ mod log;
 mod overlay;
 pub mod port;
 pub mod shell;
+mod socket_thread;
 mod sockets;
 #[cfg(test)]
 mod tests;
@@ -33,12 +36,14 @@ use tokio::signal::unix::{SignalKind, signal};
 pub use self::addresses::{Endpoint, Host};
 use self::descendants::Tracker;
 pub use self::descendants::{is_internal_file, other_server};
+pub use self::dialog::{Dialog, DialogError};
 pub use self::environment::{Parameters, preset_variables, with_variables};
 use self::error::CommandFailure;
 pub use self::error::ProcessError;
 pub use self::group::Group;
 pub use self::input_errors::InputErrors;
 pub use self::log::Log;
+pub use self::socket_thread::SocketThread;
 pub use self::sockets::{Peer, SocketWatcher, client_user};
 pub use self::user_postgres::{DirectAddress, UserPostgres, inherited_variables};
 use crate::spec::Test;
@@ -54,10 +59,10 @@ for round in 1 2 3 4 5 6 7 8; do
     for file in $files; do file=${file%/limits}; kill -9 "${file#/proc/}"; done
 done
 rm -rf "$1" || { sleep 1; chmod -R u+rwx "$1"; rm -rf "$1"; }"#;
-/// The time limit of a command other than the application.
+/// The time limit of a command that sends or reads data.
 pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// The most that a check or reset command may print.
+/// The most that a check may print.
 const MAX_STDOUT: usize = 64 << 20;
 
 /// The process that runs [`CLEANER`].
@@ -83,6 +88,8 @@ struct Launch<'a> {
     captures: bool,
     directory: &'a Path,
     parameters: Option<&'a Parameters>,
+    /// Adds to a command that has no parameters.
+    prepare: &'a dyn Fn(&mut Command) -> io::Result<()>,
 }
 
 /// A shell command of a trial, other than the application.
@@ -100,6 +107,19 @@ impl<'a> Script<'a> {
             self.workspace.start_shell(self.command, self.test, Some(&self.parameters))?;
         group.capture(MAX_STDOUT);
         Ok(group)
+    }
+
+    /// Starts the command with its stdout in its log.
+    pub fn start_with_log(&self) -> Result<Group<'a>, ProcessError> {
+        let launch = Launch {
+            words: &[self.command.to_owned()],
+            is_script: true,
+            captures: false,
+            directory: &self.test.directory,
+            parameters: Some(&self.parameters),
+            prepare: &|_| Ok(()),
+        };
+        self.workspace.start(&launch, self.test)
     }
 }
 
@@ -151,7 +171,11 @@ impl Workspace {
         let directory = &overlay::working_directory(test, parameters)?;
         let is_script = shell::is_script(words, directory);
         let parameters = Some(parameters);
-        self.start(&Launch { words, is_script, captures: false, directory, parameters }, test)
+        let prepare = &|_: &mut Command| Ok(());
+        self.start(
+            &Launch { words, is_script, captures: false, directory, parameters, prepare },
+            test,
+        )
     }
 
     fn start_shell(
@@ -162,7 +186,10 @@ impl Workspace {
     ) -> Result<Group<'_>, ProcessError> {
         let words = &[command.to_owned()];
         let directory = &test.directory;
-        self.start(&Launch { words, is_script: true, captures: true, directory, parameters }, test)
+        let prepare = &|_: &mut Command| Ok(());
+        let launch =
+            Launch { words, is_script: true, captures: true, directory, parameters, prepare };
+        self.start(&launch, test)
     }
 
     fn start(&self, launch: &Launch<'_>, test: &Test) -> Result<Group<'_>, ProcessError> {
@@ -178,6 +205,9 @@ impl Workspace {
         let mut command = Command::new(&words[0]);
         command.args(&words[1..]).current_dir(launch.directory).process_group(0);
         command.stdin(Stdio::null()).env("PYTHONUNBUFFERED", "1");
+        if test.dumps_threads {
+            dump::prepare(&mut command);
+        }
         if let Some(parameters) = launch.parameters {
             parameters.export(&mut command, test)?;
         }
@@ -185,6 +215,7 @@ impl Workspace {
             launch.parameters.map(|parameters| parameters.clock.clone()).unwrap_or_default();
         let observer = launch.parameters.and_then(|parameters| parameters.observer.clone());
         let spawn = move || -> io::Result<_> {
+            (launch.prepare)(&mut command)?;
             if let Some(path) = launch.parameters.and_then(|it| it.stdin.as_ref()) {
                 command.stdin(std::fs::File::open(path)?);
             }

@@ -43,7 +43,13 @@ fn empty_table<'n>(names: impl IntoIterator<Item = &'n str>) -> ResultSet {
 
 /// Returns the table with all data of a store that has no schema.
 fn general_table(product: &Product) -> &'static str {
-    if *product == MONGODB { "documents" } else { "keys" }
+    if *product == MONGODB {
+        "documents"
+    } else if *product == seedlog_stores::S3 {
+        "objects"
+    } else {
+        "keys"
+    }
 }
 
 /// Adds a row with the JSON of each document.

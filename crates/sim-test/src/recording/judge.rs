@@ -8,6 +8,7 @@ use crate::diagnosis::Cause;
 use crate::fault_free;
 use crate::report::Outcome;
 use crate::search::{Finding, Reruns, Results, Skipped, Suspect, Undecided, measure, suspects};
+use crate::spec::Accepted;
 use crate::trial::{Finished, Miss};
 use crate::verdict::judge;
 
@@ -84,8 +85,12 @@ impl Judge<'_> {
         Ok(())
     }
 
+    fn accepted(&self) -> &[Accepted] {
+        &self.recording.search.settings.accepted
+    }
+
     fn is_skipped(&self, suspect: &Suspect) -> bool {
-        suspect.diagnosis.is_skipped_by(&self.skipped)
+        suspect.is_skipped_by(&self.skipped)
     }
 
     fn count_trials(&self, baseline: &Baseline, results: &mut Results) -> Result<(), Problem> {
@@ -97,7 +102,9 @@ impl Judge<'_> {
             let trial = self.trial(*id)?;
             let judgment = judge(baseline, &trial.history, 0, trial.settled);
             let measurements = measure(baseline, claims, &trial, &judgment);
-            let found = suspects(baseline, &trial, &judgment, &measurements, search.time);
+            let found =
+                suspects(baseline, &trial, &judgment, &measurements, search.time, self.accepted());
+            results.add_accepted(&found);
             results
                 .measurements
                 .extend(trial.rounds.iter().map(|round| round.job.id).zip(measurements));
@@ -127,15 +134,24 @@ impl Judge<'_> {
         baseline: &Baseline,
         confirmation: &Confirmation,
     ) -> Result<Option<Finding>, Problem> {
-        let Confirmation { violation, shown, evidence, faults, reruns, found_after, waited } =
-            confirmation.clone();
+        let Confirmation {
+            violation,
+            shown,
+            evidence,
+            faults,
+            reruns,
+            found_after,
+            waited,
+            threads,
+        } = confirmation.clone();
         let mut failures = Vec::new();
         for id in &evidence {
             let trial = self.trial(*id)?;
             let judgment = judge(baseline, &trial.history, 0, trial.settled);
             let measurements = measure(baseline, &baseline.scope.claims, &trial, &judgment);
             let mut found =
-                suspects(baseline, &trial, &judgment, &measurements, found_after).into_iter();
+                suspects(baseline, &trial, &judgment, &measurements, found_after, self.accepted())
+                    .into_iter();
             failures.extend(found.find(|suspect| suspect.diagnosis.violation == violation));
         }
         let reruns = Reruns { reproduced: reruns.reproduced.min(failures.len()), ..reruns };
@@ -149,6 +165,7 @@ impl Judge<'_> {
             found_after,
             waited,
             measurement,
+            threads,
         }))
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::clock::ClockKind;
+use crate::code::Threads;
 use crate::coverage::{Entry, Example};
 use crate::fault::Fault;
 use crate::report::Settings;
@@ -35,6 +36,8 @@ pub struct Confirmation {
     pub reruns: Reruns,
     pub found_after: Duration,
     pub waited: Duration,
+    #[serde(default)]
+    pub threads: Threads,
 }
 
 impl Confirmation {
@@ -47,6 +50,7 @@ impl Confirmation {
             reruns: finding.reruns,
             found_after: finding.found_after,
             waited: finding.waited,
+            threads: finding.threads.clone(),
         }
     }
 }

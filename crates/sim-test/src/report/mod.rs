@@ -1,8 +1,11 @@
 //! The result of a test, as text and as JSON. `classes` has the table, `rows` words the coverage,
 //! and `page` has the data of the HTML page.
 
+mod accept;
 mod classes;
 mod clock;
+mod code;
+mod effects;
 mod invariants;
 mod network;
 mod page;
@@ -25,6 +28,7 @@ use serde_json::{Map, Value, json};
 
 use crate::claim::Kind;
 use crate::clock::Schedule;
+use crate::code::Place;
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, outline};
 use crate::fault::{Class, Fault, describe_all};
@@ -36,6 +40,8 @@ use crate::spec::Test;
 use crate::trial::{End, Finished, Note};
 use crate::verdict::{Violation, proposed_one_of};
 pub use classes::ClassTable;
+use code::CodeReport;
+pub use effects::Effects;
 pub use invariants::{unknown_topics, unsatisfied_invariants};
 pub use rows::{
     describe_baseline, describe_requests, describe_rounds, undecided_by_coverage,
@@ -114,6 +120,9 @@ pub struct Outcome {
     shows_trial: bool,
     facts: Vec<Fact>,
     finding: Option<Finding>,
+    place: Option<Place>,
+    /// The table for a test file that accepts the finding.
+    entry: Option<String>,
     /// The name of the invariant that the finding violates.
     invariant: Option<String>,
     name: String,
@@ -144,6 +153,8 @@ impl Outcome {
             shows_trial: false,
             facts: Vec::new(),
             finding: None,
+            place: None,
+            entry: None,
             invariant: None,
             name: test.name.clone(),
             undeclared_servers: Vec::new(),
@@ -181,7 +192,8 @@ impl Outcome {
 
     fn of_finding(test: &Settings, finding: &Finding) -> Outcome {
         let Finding { diagnosis, trial, faults, reruns, .. } = finding;
-        let Diagnosis { violation, summary, cause, software, library, timeline, .. } = diagnosis;
+        let Diagnosis { violation, summary, cause, software, library, .. } = diagnosis;
+        let code = CodeReport::new(finding);
         let Reruns { count, reproduced, without_result, .. } = *reruns;
         let mut summary = match count {
             0 => format!("{summary} (not run again"),
@@ -197,8 +209,10 @@ impl Outcome {
             test,
             trial,
             race.map_or(faults, std::slice::from_ref),
-            timeline.clone(),
+            code.timeline,
         );
+        outcome.place = code.place;
+        outcome.rows.extend(code.rows);
         let library = library.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
         outcome.rows.extend(
             diagnosis
@@ -236,6 +250,12 @@ impl Outcome {
             );
             outcome.rows.push(("waited", text));
         }
+        if let Some(entry) = accept::entry_for(finding) {
+            outcome.entry = Some(entry.to_toml());
+            if test.has_file {
+                outcome.rows.extend(accept::offer(&entry));
+            }
+        }
         outcome.trial_rows = outcome.rows.len();
         outcome.finding = Some(finding.clone());
         outcome
@@ -246,7 +266,10 @@ impl Outcome {
         let trials =
             counted(coverage.trials - coverage.stalled_trials.min(coverage.trials), "trial");
         let mut summary = format!("{} in {trials}", judged_claims(test, results));
+        let accepted = (!results.accepted.is_empty())
+            .then(|| counted(number(results.accepted.len()), "accepted finding"));
         if let Some(example) = sample.as_ref().filter(|_| is_replay) {
+            summary.extend(accepted.map(|findings| format!(", except for {findings}")));
             return Outcome::plain(test, Verdict::Held, summary).with_round(test, example);
         }
         let _ = write!(summary, " with {}", shards::describe_share(coverage.share()));
@@ -256,8 +279,9 @@ impl Outcome {
         if test.names_classes {
             let _ = write!(summary, " ({})", ClassTable::new(test, results).held());
         }
-        if !test.skip.is_empty() {
-            let _ = write!(summary, ", except for {}", test.skip.join(", "));
+        let exceptions = [&test.skip[..], accepted.as_slice()].concat();
+        if !exceptions.is_empty() {
+            let _ = write!(summary, ", except for {}", exceptions.join(", "));
         }
         Outcome::plain(test, Verdict::Held, summary)
     }
@@ -356,6 +380,7 @@ impl Outcome {
             .extend(refused.filter(|_| findings.is_empty()).map(|attempt| attempt.to.to_string()));
         outcome.undeclared_servers.dedup();
         outcome.totals = Totals::new(test, &results, time);
+        outcome.rows.extend(accept::rows(test, &results));
         outcome.rows.extend(outcome.totals.classes.left_out());
         let topics = results.topics.as_ref().and_then(|topics| topics.summary.clone());
         outcome.rows.extend(topics.map(|text| ("topics", text)));
@@ -475,7 +500,7 @@ impl Outcome {
             };
             json.extend(object(json!({
                 "kind": kind, "count": count,
-                "invariant": self.invariant,
+                "invariant": self.invariant, "place": self.place, "accept": self.entry,
                 "rows": diagnosis.bad_rows.as_ref().map(|bad| &bad.rows), "cause": cause.id(),
                 "explanation": diagnosis.explanation, "class": Class::of(faults),
                 "fix": diagnosis.fix, "culprit": diagnosis.culprit.map(Culprit::key),

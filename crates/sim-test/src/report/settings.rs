@@ -7,7 +7,7 @@ use crate::claim::{Claim, Kind};
 use crate::clock::Schedule;
 use crate::fault::{Class, Fault};
 use crate::plan::Shard;
-use crate::spec::Test;
+use crate::spec::{Accepted, Test};
 
 #[derive(Clone, Deserialize, Serialize)]
 pub struct Settings {
@@ -16,6 +16,11 @@ pub struct Settings {
     pub classes: Vec<Class>,
     pub names_classes: bool,
     pub skip: Vec<String>,
+    #[serde(default)]
+    pub accepted: Vec<Accepted>,
+    /// Whether the user has a test file, to which an entry of `accept` can be added.
+    #[serde(default)]
+    pub has_file: bool,
     pub shard: Shard,
     pub keep_going: bool,
     pub isolate: bool,
@@ -44,6 +49,8 @@ impl Settings {
             classes: test.classes.clone(),
             names_classes: test.names_classes(),
             skip: test.options.skip.clone(),
+            accepted: test.options.accept.clone(),
+            has_file: test.has_file && test.spec.fault.is_none(),
             shard: test.shard,
             keep_going: test.options.keep_going,
             isolate: test.options.isolate,

@@ -68,7 +68,7 @@ pub fn shows_state(test: &Test, run: &Finished) -> bool {
     let is_opaque =
         |topic: &str| history.updates_in(topic).next().is_some() && !history.has_tokens(topic);
     !late_inputs(history, &test.destinations()).is_empty()
-        || (test.spec.check.is_none() && test.outputs.iter().any(|topic| is_opaque(topic)))
+        || (!test.has_sink() && test.outputs.iter().any(|topic| is_opaque(topic)))
 }
 
 /// Returns whether the application took all inputs without a complaint, and wrote no output.

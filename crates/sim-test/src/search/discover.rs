@@ -26,7 +26,8 @@ pub struct Discovered {
     pub choice: TopicChoice,
     pub run: FirstRun,
     pub starts: usize,
-    trial: Finished,
+    pub trial: Finished,
+    pub inputs: Inputs,
 }
 
 impl Discovered {
@@ -46,9 +47,9 @@ fn given(test: &Test) -> Given {
     Given {
         inputs: (!test.lacks_inputs()).then(|| test.spec.input.clone()),
         outputs: test.spec.output.clone(),
-        preloaded: test.preloads.iter().map(|preload| preload.topic.name.to_string()).collect(),
+        preloaded: test.filled_topics().map(ToString::to_string).collect(),
         ignored: test.options.ignore_topic.clone(),
-        has_check: test.spec.check.is_some(),
+        has_check: test.has_sink(),
     }
 }
 
@@ -119,7 +120,12 @@ impl Runner<'_> {
         };
         let work = Repetition::new(1, &self.console.is_interrupted, &trial);
         let mut finished = None;
-        let tick = || (self.console.progress)("discovering the topics of the application");
+        let activity = if test.sends_one_of_each {
+            "waiting for the effects of the inputs"
+        } else {
+            "discovering the topics of the application"
+        };
+        let tick = || (self.console.progress)(activity);
         scheduler::run(&work, Jobs::ONE, &mut |trial| finished = Some(trial), &tick)?;
         self.starts += 1;
         finished.ok_or(SearchError::Interrupted)
@@ -133,10 +139,11 @@ impl Runner<'_> {
         }
         let is_rejected =
             run.exit.is_some() || run.inputs.diverted > 0 || advice::rejections(trial) > 0;
+        let test = self.context.test;
         let may_help = if is_rejected {
             inputs.guessed_framing().is_some() || run.flows.len() > 1
         } else {
-            !inputs.is_fixed && self.context.test.spec.check.is_none()
+            !inputs.is_fixed && !test.has_sink() && !test.sends_one_of_each
         };
         if !may_help || run.attempts.iter().any(|attempt| attempt.is_obstacle()) {
             return Ok(first);
@@ -179,5 +186,5 @@ pub fn discover(context: &Context<'_>, console: &Console<'_>) -> Result<Discover
     let ignored = choice.ignored.iter().filter(|topic| !given.ignored.contains(topic));
     test.options.ignore_topic.extend(ignored.cloned());
     test.secrets.extend(inputs.secrets());
-    Ok(Discovered { test, choice, run, starts: runner.starts, trial })
+    Ok(Discovered { test, choice, run, starts: runner.starts, trial, inputs })
 }

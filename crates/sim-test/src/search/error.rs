@@ -50,6 +50,9 @@ pub enum SearchError {
          --output, or run the test without --kafka to see them"
     )]
     NoTopics,
+    /// The results so far are discarded, and the test begins again with these outputs.
+    #[error("the application writes files; pass --output-file {}", .0.join(" --output-file "))]
+    OutputFiles(Vec<String>),
     #[error("the test was interrupted")]
     Interrupted,
     #[error("a trial panicked, which is a bug in seedlog")]

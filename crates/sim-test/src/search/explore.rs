@@ -329,6 +329,7 @@ impl Search<'_> {
         let judgment = judge(baseline, &trial.history, 0, trial.settled);
         let measurements = measure(baseline, claims, trial, &judgment);
         let mut found = self.suspects_of(baseline, trial, &judgment, &measurements);
+        results.add_accepted(&found);
         let ids = trial.rounds.iter().map(|round| round.job.id);
         results.measurements.extend(ids.zip(measurements));
         let skipped = Vec::from_iter(found.extract_if(.., |suspect| self.is_skipped(suspect)));

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::normal::shared_files;
 use super::{Finding, Measurement, Reruns, Search, SearchError};
 use crate::baseline::Baseline;
+use crate::code::Threads;
 use crate::fault_free::{self, Failure};
 use crate::history::Control;
 use crate::process::lock;
@@ -34,6 +35,7 @@ impl Finding {
             faults: Vec::new(),
             found_after,
             measurement: Measurement::default(),
+            threads: Threads::default(),
         }
     }
 }

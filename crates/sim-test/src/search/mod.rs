@@ -3,6 +3,7 @@
 //! simulated clock does not work, they begin again with the real one (`fallback`). A test without
 //! topics must first `discover` them, for which it may need `topic_names`.
 
+mod accept;
 mod adapt;
 mod advice;
 mod budget;
@@ -12,6 +13,7 @@ mod error;
 mod explore;
 mod fallback;
 mod fault_free;
+mod first_run;
 mod kafka;
 mod measure;
 mod monitor;
@@ -34,7 +36,7 @@ use crate::clock::{ClockKind, Schedule};
 use crate::cluster::Kafka;
 use crate::coverage::Extent;
 use crate::dependency::{PreparedStore, check_services, postgres_server, prepare_stores};
-use crate::discovery::{Discovery, TopicChoice};
+use crate::discovery::TopicChoice;
 use crate::fault::Fault;
 use crate::inventory::{Gap, Status};
 use crate::plan::validate;
@@ -42,10 +44,12 @@ use crate::process::{UserPostgres, Workspace, inherited_variables, lock};
 use crate::report::{Outcome, describe_baseline};
 use crate::secrets::Secrets;
 use crate::spec::Test;
-use crate::trial::{Context, Shared};
+use crate::trial::{Context, Shared, run_setup};
+pub use accept::is_acceptable;
 pub use confirm::{Suspect, suspects};
 pub use error::SearchError;
 use fallback::Fallback;
+pub use first_run::{FirstRunError, first_run, try_inputs};
 pub use measure::{Measurement, measure};
 use monitor::Monitor;
 pub use monitor::Times;
@@ -67,25 +71,6 @@ pub struct Console<'a> {
     /// Prints the result of a trial, if the user wants to see each.
     pub detail: &'a dyn Fn(&str),
     pub is_interrupted: fn() -> bool,
-}
-
-/// Why the application could not be run.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum FirstRunError {
-    #[error("the test was interrupted")]
-    Interrupted,
-    /// A store could not be started, or could not load its file.
-    #[error("{0}")]
-    Store(String),
-    #[error("{0}")]
-    Other(String),
-}
-
-impl From<String> for FirstRunError {
-    fn from(message: String) -> FirstRunError {
-        FirstRunError::Other(message)
-    }
 }
 
 struct Search<'a> {
@@ -194,31 +179,6 @@ pub fn search(
     }
 }
 
-/// Runs an application without faults on a simulated cluster, and discovers the topics that the
-/// test lacks. It starts the application at most three times, and prints no lines.
-///
-/// # Errors
-/// Returns why the application could not be run. Its own failure is a part of the result.
-pub fn first_run(test: &Test, console: &Console<'_>) -> Result<Discovery, FirstRunError> {
-    let secrets = &RefCell::new(test.secrets.clone());
-    let redact = |text: String| secrets.borrow().redact(text).into_inner();
-    let console = &Console { line: &|_| {}, ..*console };
-    let result = with_context(test, secrets, console, discover::discover);
-    let found = match result {
-        _ if (console.is_interrupted)() => return Err(FirstRunError::Interrupted),
-        Ok(found) => found,
-        Err(SearchError::Store(error)) => {
-            return Err(FirstRunError::Store(redact(error.to_string())));
-        }
-        Err(error) => return Err(FirstRunError::Other(redact(error.to_string()))),
-    };
-    let has_failed = !found.choice.is_usable || !found.run.has_outputs();
-    let obstacle = has_failed.then(|| found.test.secrets.redact(found.obstacle()).into_inner());
-    let failure = obstacle.as_ref().map(ToString::to_string);
-    let run = found.test.secrets.redact(found.run).into_inner();
-    Ok(Discovery { run, topics: found.choice, starts: found.starts, failure, obstacle })
-}
-
 fn lacks_topics(test: &Test) -> bool {
     test.lacks_inputs() || test.lacks_outputs()
 }
@@ -274,7 +234,7 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, Se
         let may_have_outputs = test.options.isolate
             && test.outputs.is_empty()
             && !test.has_steps()
-            && test.spec.check.is_none()
+            && !test.has_sink()
             && mode.replayed.is_none()
             && kafka.is_none();
         if lacks_topics(test) || may_have_outputs {
@@ -296,8 +256,10 @@ fn with_context<T>(
         seedlog_isolation::Network::check()?;
     }
     let workspace = Workspace::new(console.is_interrupted)?;
-    let inputs = crate::inputs::build(test, &workspace)?;
-    let stores = start_dependencies(test, console)?;
+    // The inputs may need what the setup command creates.
+    let first = if test.options.setup.is_some() { &Test::without_options()? } else { test };
+    let mut inputs = crate::inputs::build(first, &workspace)?;
+    let mut stores = start_dependencies(test, console)?;
     let postgres = postgres_server(&stores);
     let user_postgres = protect_user_postgres(test, postgres, console)?;
     let databases = postgres.and_then(seedlog_postgres::Server::created_databases);
@@ -305,17 +267,15 @@ fn with_context<T>(
     let shared = &Shared::default();
     let console = &Console { progress: &progress_with_warnings(console, shared), ..*console };
     let mut test = test.clone();
-    test.secrets.extend(inputs.secrets());
     test.secrets.extend(postgres.iter().map(|server| server.password().into()));
     secrets.replace(test.secrets.clone());
-    let test = &test;
-    let context = Context {
-        test,
-        inputs: &inputs,
+    let without_stores = Context {
+        test: &test,
+        inputs: &inputs.clone(),
         workspace: &workspace,
         clock: test.options.clock.unwrap_or(ClockKind::Simulated),
         schedule: Schedule::Overlapping,
-        stores: &stores,
+        stores: &[],
         user_postgres: &user_postgres,
         kafka: None,
         may_trace: true,
@@ -325,7 +285,38 @@ fn with_context<T>(
         starting: &AtomicUsize::new(0),
         first_write: &Mutex::new(None),
     };
-    work(&context, console)
+    let mut test = test.clone();
+    if let Some(command) = &without_stores.test.options.setup {
+        test = set_up(&without_stores, command, &mut stores, console)?;
+        inputs = crate::inputs::build(&test, &workspace)?;
+    }
+    test.secrets.extend(inputs.secrets());
+    secrets.replace(test.secrets.clone());
+    work(&Context { test: &test, inputs: &inputs, stores: &stores, ..without_stores }, console)
+}
+
+/// Runs the command of `--setup`, and returns the test that starts with its results.
+fn set_up(
+    context: &Context<'_>,
+    command: &str,
+    stores: &mut [PreparedStore],
+    console: &Console<'_>,
+) -> Result<Test, SearchError> {
+    let test = &context.test.for_setup();
+    let setup = Context { test, stores, clock: ClockKind::Real, ..*context };
+    let result = run_setup(&setup, command, console.progress)?;
+    for (prepared, server) in stores.iter_mut().zip(result.servers) {
+        (console.progress)(&format!("saving the data of {}", prepared.product.name));
+        prepared.store.keep(server).map_err(SearchError::Store)?;
+    }
+    Ok(context.test.with_fixtures(result.fixtures)?)
+}
+
+fn with_output_files(test: &Test, files: Vec<String>, console: &Console<'_>) -> Test {
+    (console.line)(&format!("judging the files that get every input: {}", files.join(", ")));
+    let mut test = test.clone();
+    test.options.output_file = files;
+    test
 }
 
 fn discover_and_test(
@@ -338,7 +329,11 @@ fn discover_and_test(
     let test = &found.test;
     mode.secrets.replace(test.secrets.clone());
     let is_interrupted = (console.is_interrupted)();
-    if is_interrupted || !found.choice.is_usable {
+    let files = &found.trial.observations.output_files;
+    if !is_interrupted && !found.choice.is_usable && !files.is_empty() {
+        let test = &with_output_files(context.test, files.clone(), console);
+        return discover_and_test(&Context { test, ..*context }, mode, console, started);
+    } else if is_interrupted || !found.choice.is_usable {
         let interrupted = || Undecided::new(FirstRunError::Interrupted.to_string());
         let undecided = vec![if is_interrupted { interrupted() } else { found.failure() }];
         let results =
@@ -363,8 +358,12 @@ fn test_topics(
     choice: Option<TopicChoice>,
 ) -> Result<Outcome, SearchError> {
     context.inputs.warnings.iter().for_each(|text| (console.line)(&format!("warning: {text}")));
-    let adapt::Attempt { inputs, mut results, .. } =
-        run_with_fallback(context, mode, console, started)?;
+    let attempt = run_with_fallback(context, mode, console, started);
+    if let Err(SearchError::OutputFiles(files)) = attempt {
+        let test = &with_output_files(context.test, files, console);
+        return test_topics(&Context { test, ..*context }, mode, console, started, choice);
+    }
+    let adapt::Attempt { inputs, mut results, .. } = attempt?;
     if let Some(choice) = choice {
         results.add_topics(choice);
     }
@@ -493,7 +492,10 @@ impl Search<'_> {
         if let Some(doubt) = lock(&self.monitor.doubt).take() {
             results.undecided.insert(0, doubt);
         }
-        let mut findings = results.findings.iter();
-        findings.try_for_each(|finding| self.compare_with_real_clock(baseline, finding))
+        for finding in &mut results.findings {
+            self.compare_with_real_clock(baseline, finding)?;
+            self.dump_threads(baseline, finding)?;
+        }
+        Ok(())
     }
 }

@@ -82,6 +82,9 @@ impl Monitor {
     /// Counts a trial, or rejects it if its clock has not worked.
     pub fn accept(&self, trial: Finished) -> Result<Finished, SearchError> {
         check_trial(&trial.observations.clock)?;
+        if trial.rounds.is_empty() && !trial.observations.output_files.is_empty() {
+            return Err(SearchError::OutputFiles(trial.observations.output_files));
+        }
         lock(&self.topics).add(&trial.history);
         if !trial.rounds.is_empty() {
             lock(&self.times).add(&trial);

@@ -86,7 +86,7 @@ fn untestable_reason(test: &Test, baseline: &Baseline, run: &Finished) -> Option
         return Some(Failure::Untestable(seen.into()));
     }
     let is_judged = !baseline.is_check_only()
-        || test.spec.check.is_some()
+        || test.has_sink()
         || test.compares_content()
         || baseline.scope.has_invariants();
     (!is_judged && (test.has_dependencies() || test.has_steps())).then_some(Failure::NoTokens)

@@ -1,15 +1,16 @@
 //! What a test has found out, and the reasons why it cannot hold. A recording gives the same.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Measurement, Times};
+use super::{Measurement, Suspect, Times};
 use crate::baseline::Baseline;
 use crate::blind_spots::blind_spots;
 use crate::clock::ClockKind;
+use crate::code::Threads;
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::Diagnosis;
 use crate::discovery::{TopicChoice, TopicsSeen};
@@ -67,6 +68,7 @@ pub struct Finding {
     /// The longest time for which the application was idle after the failure, in any trial.
     pub waited: Duration,
     pub measurement: Measurement,
+    pub threads: Threads,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -121,6 +123,8 @@ pub struct Results {
     pub has_doubts: bool,
     /// The confirmed ones come first.
     pub findings: Vec<Finding>,
+    /// The indexes of the entries of `accept` that a violation has matched.
+    pub accepted: BTreeSet<usize>,
     pub undecided: Vec<Undecided>,
     /// A trial to show if the test holds.
     pub sample: Option<Example>,
@@ -133,6 +137,10 @@ pub struct Results {
 }
 
 impl Results {
+    pub fn add_accepted(&mut self, suspects: &[Suspect]) {
+        self.accepted.extend(suspects.iter().flat_map(|suspect| &suspect.acceptance.entries));
+    }
+
     /// Adds the discovered topics, and the doubts that remain about them.
     pub(super) fn add_topics(&mut self, mut choice: TopicChoice) {
         choice.review(&self.topics_seen);

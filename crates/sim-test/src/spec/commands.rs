@@ -54,6 +54,7 @@ fn commands<'a>(
     for command in options.upgrade.iter_mut().flat_map(Upgrade::commands_mut) {
         add("upgrade", Syntax::of_command(command, directory), command);
     }
+    add("setup", Syntax::Script, options.setup.as_mut_slice());
     add("reset", Syntax::Script, spec.reset.as_mut_slice());
     add("check", Syntax::Script, spec.check.as_mut_slice());
     add("input-command", Syntax::Script, spec.input_command.as_mut_slice());
@@ -152,13 +153,23 @@ impl Test {
     /// Returns the options with `{env:SEEDLOG_SECRET_1}` and so on in place of their secrets.
     #[must_use]
     pub fn spec_without_secrets(&self) -> Spec {
+        self.without_secrets().spec
+    }
+
+    /// Does the same for the further options.
+    #[must_use]
+    pub fn options_without_secrets(&self) -> SearchOptions {
+        self.without_secrets().options
+    }
+
+    fn without_secrets(&self) -> ReplayTable<'_> {
         let table = ReplayTable {
             spec: self.spec.clone(),
             options: self.options.clone(),
             directory: &self.application_directory,
             notes: String::new(),
         };
-        self.secrets.redact(table).into_inner().spec
+        self.secrets.redact(table).into_inner()
     }
 
     /// Adds the passwords with which the application may log in.

@@ -6,9 +6,11 @@ use std::path::PathBuf;
 use seedlog_sim_cluster::scenario;
 
 use super::MAX_INSTANCES;
+use super::accept::InvalidEntry;
 use super::classes::UnknownClass;
 use super::hosts::InvalidHost;
 use super::invariants::InvariantError;
+use super::liveness::InvalidProbe;
 use super::steps::StepError;
 use super::stores::InvalidStore;
 use crate::history::Name;
@@ -37,6 +39,10 @@ pub enum SpecError {
     Invariant(#[from] InvariantError),
     #[error(transparent)]
     Step(#[from] StepError),
+    #[error(transparent)]
+    Accept(#[from] InvalidEntry),
+    #[error(transparent)]
+    Liveness(#[from] InvalidProbe),
     #[error(transparent)]
     Store(#[from] InvalidStore),
     #[error(transparent)]

@@ -14,7 +14,13 @@ use super::{SearchOptions, Spec};
 use crate::claim::Kind;
 
 /// The keys of `[test]` that belong to [`SearchOptions`].
-const OPTION_KEYS: [&str; 24] = [
+const OPTION_KEYS: &[&str] = &[
+    "accept",
+    "liveness",
+    "s3",
+    "setup",
+    "setup-timeout",
+    "output-file",
     "upgrade",
     "one-of",
     "step",
@@ -129,7 +135,7 @@ pub fn parse(path: &Path, text: &str) -> Result<File, SpecError> {
     }
     if let Some(DeValue::Table(test)) = root.get_mut().get_mut("test").map(Spanned::get_mut) {
         for key in OPTION_KEYS {
-            test.remove(key);
+            test.remove(*key);
         }
         let upgrades = take_upgrades(test).map_err(describe)?;
         if !upgrades.is_empty() {

@@ -44,6 +44,7 @@ impl Test {
             processes: self.processes.iter().map(|process| process.name.to_string()).collect(),
             mocks: mocks.map(|service| service.name.to_string()).collect(),
             container_command: self.container_command(),
+            output_files: self.options.output_file.clone(),
             has_reset: self.spec.reset.is_some(),
             invariants: self.queries.iter().map(|query| query.invariant.clone()).collect(),
             one_of: self.options.one_of.clone(),

@@ -1,5 +1,6 @@
 //! Combines the `options` with a scenario `file` into a validated test.
 
+mod accept;
 mod budget;
 mod claims;
 mod classes;
@@ -9,10 +10,12 @@ mod dotenv;
 mod environment;
 mod error;
 mod file;
+mod fixtures;
 mod format;
 mod hosts;
 mod invariants;
 mod judging;
+mod liveness;
 mod name;
 mod options;
 mod steps;
@@ -36,19 +39,23 @@ use seedlog_sim_cluster::scenario::text::Text;
 use seedlog_sim_live::{Setup, server_settings};
 use seedlog_sim_world::value::parse_duration;
 
+pub use self::accept::Accepted;
 pub use self::dependency::{BULK_FAILURE, Backend, Effect, Route, Service, is_url, resolve};
 use self::environment::ConfigTemplate;
 pub use self::error::{AddressError, SpecError};
+pub use self::fixtures::{Fixtures, StoredRecord, StoredTopic};
 use self::format::TopicFile;
 pub use self::format::{Format, Framing, Transport};
 pub use self::hosts::{Host, HostTarget};
 pub use self::invariants::Query;
+pub use self::liveness::Liveness;
 use self::name::{is_name, name_of};
 use self::options::one_or_many;
 pub use self::options::{Process, SearchOptions, Spec};
 pub use self::steps::{EntityStep, Sequence, StepAction};
 pub use self::stores::{StoreChoice, StoreOption};
 use crate::claim::{Claim, Kind};
+use crate::code::Sources;
 use crate::coverage::Extent;
 use crate::fault::Class;
 use crate::history::Destination;
@@ -118,9 +125,17 @@ pub struct Test {
     pub options: SearchOptions,
     /// The part of the plan to run.
     pub shard: Shard,
+    pub(crate) has_file: bool,
     /// The scenario without `[test]`, as it is written.
     scenario: String,
     pub setup: Setup,
+    /// The text of `setup` without the topics of the options.
+    own_cluster: String,
+    /// What the command of `--setup` has left, apart from the data of the stores.
+    pub(crate) fixtures: Arc<Fixtures>,
+    pub(crate) setup_timeout: Duration,
+    /// Whether it is for `--try`.
+    pub(crate) sends_one_of_each: bool,
     pub processes: Vec<Process>,
     /// The directory of the input file, and the working directory of the scripts.
     pub directory: PathBuf,
@@ -139,6 +154,7 @@ pub struct Test {
     /// The routes that have a failure response.
     pub(crate) failing_routes: Vec<Route>,
     pub(crate) transport: Transport,
+    pub(crate) liveness: Option<Liveness>,
     pub(crate) sequences: Vec<Sequence>,
     pub(crate) queries: Vec<Query>,
     pub(crate) inputs: Vec<Topic>,
@@ -153,6 +169,9 @@ pub struct Test {
     pub idle: Duration,
     /// Whether the trials repeat a loss that has already outlasted the long wait.
     pub(crate) repeats_loss: bool,
+    /// Whether a trial ends at a hang, with a dump of the application's threads.
+    pub(crate) dumps_threads: bool,
+    pub(crate) sources: Arc<Sources>,
     /// Whether the cluster keeps acknowledged records when a broker crashes.
     pub is_replicated: bool,
 }
@@ -263,6 +282,7 @@ fn lacks_outputs(spec: &Spec, options: &SearchOptions) -> bool {
     options.step.is_empty()
         && spec.output.is_empty()
         && spec.check.is_none()
+        && options.output_file.is_empty()
         && spec.http.is_empty()
         && stores::chosen(spec, options).is_empty()
 }
@@ -378,6 +398,7 @@ impl Test {
             }
         }
         setup.overrides = [claimed.overrides, spec.set.clone()].concat();
+        let own_cluster = setup.text.clone();
         let transport = steps::transport(&spec, &options.step)?;
         let Topics { inputs, outputs, preloads } = add_topics(&mut setup, &spec, &options)?;
         if spec.jobs.is_some_and(|jobs| !(1..=64).contains(&jobs)) {
@@ -405,13 +426,21 @@ impl Test {
             queries: Vec::new(),
             templates: environment::read_templates(&spec, &options, &directory)?,
             directory,
+            sources: Arc::new(Sources::new(&application_directory)),
             application_directory,
+            dumps_threads: false,
+            has_file: path.is_some(),
             kafka: None,
             tls: seedlog_logins::Tls::default(),
             repeats_loss: false,
             shard: Shard::new(0, 1),
             claims: claims::combine(&cluster.claims, claimed.changed.or(changed), &options.skip)?,
             classes: classes::parse(&options.faults)?,
+            liveness: Liveness::parse(&options)?,
+            setup_timeout: duration("setup-timeout", options.setup_timeout.as_ref(), 600)?,
+            own_cluster,
+            fixtures: Arc::default(),
+            sends_one_of_each: false,
             options,
             budget: budget.time,
             extent: budget.extent,
@@ -427,14 +456,22 @@ impl Test {
             outputs,
             is_replicated,
         };
-        test.add_failing_routes()?;
-        test.add_sequences()?;
-        test.add_queries()?;
-        test.hosts = test.parse_hosts()?;
-        test.check_waivers()?;
-        test.add_file_secrets();
-        test.add_passwords()?;
+        test.complete()?;
         Ok(test)
+    }
+
+    /// Checks and adds the parts that depend on the others.
+    fn complete(&mut self) -> Result<(), SpecError> {
+        for (number, entry) in (1..).zip(&self.options.accept) {
+            entry.check().map_err(|error| SpecError::from(error).at(format!("accept {number}")))?;
+        }
+        self.add_failing_routes()?;
+        self.add_sequences()?;
+        self.add_queries()?;
+        self.hosts = self.parse_hosts()?;
+        self.check_waivers()?;
+        self.add_file_secrets();
+        self.add_passwords()
     }
 
     /// Returns a hash of everything that decides the plan and the verdict.
@@ -516,6 +553,7 @@ impl Test {
         let Spec { input, output, set, .. } = &self.spec;
         let file = self.scenario.parse::<toml::Table>();
         file.is_ok_and(|file| !file.contains_key("topics") && !file.contains_key("include"))
+            && self.fixtures.topics.is_empty()
             && !input.iter().chain(output).any(|topic| topic.contains(':'))
             && !set.iter().any(|setting| setting.starts_with("topics"))
     }
@@ -552,7 +590,17 @@ impl Test {
     /// Returns the destinations that the options name.
     pub(crate) fn destinations(&self) -> BTreeSet<Destination> {
         let topics = self.outputs.iter().cloned().map(Destination::Topic);
-        topics.chain(self.spec.check.as_ref().map(|_| Destination::Sink)).collect()
+        topics.chain(self.has_sink().then_some(Destination::Sink)).collect()
+    }
+
+    /// Returns whether outputs are read with `--check` or from files.
+    pub(crate) const fn has_sink(&self) -> bool {
+        self.spec.check.is_some() || !self.options.output_file.is_empty()
+    }
+
+    /// Returns the names of the variables that `--env-file` sets.
+    pub fn file_variable_names(&self) -> impl Iterator<Item = &String> {
+        self.file_variables.keys()
     }
 
     /// Returns the dependencies whose servers the user runs. Those keep the real time.

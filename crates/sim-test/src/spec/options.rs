@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::invariants::InvariantTable;
 use super::steps::StepTable;
 use super::upgrade::Upgrade;
-use super::{Format, Framing, Route, StoreOption};
+use super::{Accepted, Format, Framing, Route, StoreOption};
 use crate::clock::ClockKind;
 use crate::fault::Fault;
 
@@ -229,6 +229,10 @@ pub struct SearchOptions {
     /// version and back.
     #[arg(long, value_name = "COMMAND", help_heading = "Search")]
     pub(crate) upgrade: Option<Upgrade>,
+    /// A probe such as 'GET /health'. An instance that has passed it is restarted after three
+    /// failures, 10 s apart. With --isolate, 'GET :9000/health' names a port.
+    #[arg(long, value_name = "ROUTE", help_heading = "Configuration")]
+    pub liveness: Option<String>,
     /// Where an address leads under --isolate, such as `db:5433=postgres`: to `kafka`, `registry`,
     /// a database, a name of --http or --tcp, or a process. With `ignore`, connections are refused
     /// and are not outputs. Can be repeated.
@@ -266,6 +270,23 @@ pub struct SearchOptions {
     #[arg(long, value_name = "ROUTE[=BODY]", help_heading = "Databases and APIs")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub http_failure: Vec<String>,
+    /// Give each trial an object store at `{s3}` and AWS_ENDPOINT_URL_S3. Objects with tokens are
+    /// outputs.
+    #[arg(long, help_heading = "Databases and APIs", display_order = 1)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub s3: bool,
+    /// A shell command that runs once, such as the application's migrations. Each trial starts with
+    /// the data, the topics, the schemas and the files in `{dir}` that it has left.
+    #[arg(long, value_name = "COMMAND", help_heading = "Configuration")]
+    pub setup: Option<String>,
+    /// How long the commands of --setup and --reset may take [default: 10m].
+    #[arg(long, value_name = "TIME", help_heading = "Configuration")]
+    pub setup_timeout: Option<String>,
+    /// A text file or a SQLite table that is an output, such as '{dir}/part-*.jsonl' or
+    /// '{dir}/shop.db#orders'. Can be repeated [default: those that get every input].
+    #[arg(long, value_name = "PATH[#TABLE]", help_heading = "Other sinks")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub output_file: Vec<String>,
     /// The classes of faults to test: load, deploys, races, crashes, errors, outages, bad-records,
     /// operations or all [default: the first six].
     #[arg(long, value_name = "CLASS", value_delimiter = ',', long_help = FAULTS_HELP)]
@@ -331,6 +352,9 @@ pub struct SearchOptions {
     #[arg(skip)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) invariant: Vec<InvariantTable>,
+    #[arg(skip)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) accept: Vec<Accepted>,
 }
 
 impl SearchOptions {
@@ -362,7 +386,19 @@ impl SearchOptions {
             one_of,
             step,
             invariant,
+            accept,
+            liveness,
+            s3,
+            setup,
+            setup_timeout,
+            output_file,
         } = file;
+        self.s3 |= s3;
+        self.setup = self.setup.take().or(setup);
+        self.setup_timeout = self.setup_timeout.take().or(setup_timeout);
+        self.output_file.splice(..0, output_file);
+        self.accept = accept;
+        self.liveness = self.liveness.take().or(liveness);
         self.one_of = one_of;
         self.step = step;
         self.invariant = invariant;

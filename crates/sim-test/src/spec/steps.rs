@@ -65,6 +65,8 @@ pub struct EntityStep {
     /// Its topic, its route, or else its label.
     pub origin: TopicName,
     pub format: Format,
+    /// The command that builds its records.
+    pub generator: Option<String>,
     pub copies: usize,
     pub retries: bool,
     /// The process that gets its request, if the test does not choose it.
@@ -121,6 +123,11 @@ impl StepTable {
             || texts.any(|text| text.contains("{token}") || text.contains("{uuid}"))
     }
 
+    /// Returns its command, unless that only builds the records for a topic.
+    pub fn script(&self) -> Option<&String> {
+        self.command.as_ref().filter(|_| self.topic.is_none())
+    }
+
     fn route(&self) -> Result<Option<Transport>, SpecError> {
         let route = self.request.as_deref().map(Transport::http).transpose();
         route.map_err(|_| SpecError::from(StepError::Request).at(&self.place))
@@ -128,11 +135,11 @@ impl StepTable {
 
     fn check_keys(&self) -> Result<(), StepError> {
         let actions = [
-            ("topic", &self.topic),
-            ("request", &self.request),
-            ("sql", &self.sql),
-            ("command", &self.command),
-            ("wait", &self.wait),
+            ("topic", self.topic.as_ref()),
+            ("request", self.request.as_ref()),
+            ("sql", self.sql.as_ref()),
+            ("command", self.script()),
+            ("wait", self.wait.as_ref()),
         ];
         let [(action, _)] =
             Vec::from_iter(actions.into_iter().filter(|(_, value)| value.is_some()))[..]
@@ -149,6 +156,9 @@ impl StepTable {
         allow("key", self.key.is_some(), &["topic"])?;
         allow("key-schema", self.key_schema.is_some(), &["topic"])?;
         allow("value", self.value.is_some(), &["topic", "request"])?;
+        if self.value.is_some() && self.command.is_some() {
+            return Err(StepError::Key { key: "value", action: "command" });
+        }
         allow("header", !self.header.is_empty(), &["topic", "request"])?;
         allow("schema", self.schema.is_some(), &["topic", "request"])?;
         allow("framing", self.framing.is_some(), &["topic", "request"])?;
@@ -198,7 +208,7 @@ pub fn transport(spec: &Spec, steps: &[StepTable]) -> Result<Transport, SpecErro
         http = http.or(step.route()?);
     }
     let commands =
-        Transport::Command(steps.iter().filter_map(|step| step.command.as_deref()).collect());
+        Transport::Command(steps.iter().filter_map(StepTable::script).cloned().collect());
     let is_kafka = steps.iter().any(|step| step.topic.is_some()) && !commands.needs_server();
     Ok(http.unwrap_or(if is_kafka { Transport::Kafka } else { commands }))
 }
@@ -232,7 +242,7 @@ impl Test {
                 store: self.sql_store(table.store.as_deref()).ok_or(StepError::Store)?,
                 text,
             }
-        } else if let Some(command) = table.command.clone() {
+        } else if let Some(command) = table.script().cloned() {
             StepAction::Command(command)
         } else if table.wait.is_some() {
             StepAction::Wait(duration("wait", table.wait.as_ref(), 0)?)
@@ -294,6 +304,7 @@ impl Test {
             label,
             origin,
             format,
+            generator: table.command.clone().filter(|_| table.topic.is_some()),
             copies: table.copies.unwrap_or(1),
             retries: table.retry.unwrap_or(is_idempotent),
             process: table.process.clone(),

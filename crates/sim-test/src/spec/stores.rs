@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use seedlog_stores::{MONGODB, MYSQL, POSTGRES, Product, REDIS};
+use seedlog_stores::{MONGODB, MYSQL, POSTGRES, Product, REDIS, S3};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{SearchOptions, Spec, Test, is_url};
@@ -68,6 +68,12 @@ pub enum InvalidStore {
          or rename it"
     )]
     NameInUse { option: &'static str, name: String },
+    #[error("setup: needs a private PostgreSQL server; remove the URL, or use reset instead")]
+    SetupOnExistingServer,
+    #[error("output-file: expected a path in the trial's directory, such as {{dir}}/orders.jsonl")]
+    SharedFile,
+    #[error("output-file cannot be combined with check; let that command also print the file")]
+    FileAndCheck,
 }
 
 fn is_address(text: &str) -> bool {
@@ -86,10 +92,18 @@ pub fn chosen<'a>(spec: &'a Spec, options: &'a SearchOptions) -> Vec<StoreChoice
             all.push(StoreChoice { product, source: value.file() });
         }
     }
+    all.extend(options.s3.then_some(StoreChoice { product: &S3, source: None }));
     all
 }
 
 pub fn check(spec: &Spec, options: &SearchOptions) -> Result<(), InvalidStore> {
+    if options.setup.is_some() && spec.postgres.as_deref().is_some_and(is_url) {
+        return Err(InvalidStore::SetupOnExistingServer);
+    } else if !options.output_file.iter().all(|path| path.starts_with("{dir}/")) {
+        return Err(InvalidStore::SharedFile);
+    } else if !options.output_file.is_empty() && spec.check.is_some() {
+        return Err(InvalidStore::FileAndCheck);
+    }
     for StoreChoice { product, source } in chosen(spec, options) {
         if *product != POSTGRES && source.is_some_and(is_address) {
             return Err(InvalidStore::Address(product.option));

@@ -67,8 +67,8 @@ impl From<StoreError> for Stall {
 pub enum Fatal {
     #[error("cannot create {}: {source}", path.display())]
     Directory { path: PathBuf, source: std::io::Error },
-    #[error("reset: the command {0}")]
-    Reset(String),
+    #[error("{}: the command {reason}", option.trim_start_matches('-'))]
+    Preparation { option: &'static str, reason: String },
     #[error("{0}")]
     Step(String),
     #[error(transparent)]

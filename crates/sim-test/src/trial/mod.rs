@@ -14,7 +14,7 @@ mod tests;
 
 use seedlog_sim_judge::trial as record;
 
-pub use driver::{Context, Shared};
+pub use driver::{Context, Shared, run_setup};
 pub use error::Fatal;
 pub use machine::{Hint, silent_member};
 #[cfg(test)]

@@ -5,6 +5,7 @@ mod first;
 mod load;
 mod race;
 mod replay;
+mod threads;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Mutex;
@@ -15,6 +16,7 @@ use seedlog::message::Api;
 
 pub use self::control::{Doubtful, InputLimit};
 pub use self::first::FirstReproduction;
+use super::accept::Acceptance;
 use super::measure::{Measurement, measure};
 use super::scheduler::{self, Jobs, Repetition};
 use super::shrink::{has_workload, shortened};
@@ -22,12 +24,14 @@ use super::{Fallback, Finding, Reruns, Search, SearchError, lock};
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::clock::{ClockKind, Schedule};
+use crate::code::Threads;
 use crate::coverage::{Coverage, Example, round_of};
-use crate::diagnosis::{Cause, Diagnosis, diagnose};
+use crate::diagnosis::{Cause, Diagnosis, diagnose_input};
 use crate::fault::{Action, Fault, InputState, Target, When, describe_all};
 use crate::pace::Pace;
 use crate::plan::{Case, Position, states_at_kill};
 use crate::report::describe_rounds;
+use crate::spec::Accepted;
 use crate::trial::{self, Context, End, Finished, Job, State, run_with_faults};
 use crate::verdict::{Judgment, Violation, judge};
 
@@ -45,9 +49,15 @@ pub struct Suspect {
     pub found_after: Duration,
     /// That of the example's round.
     pub measurement: Measurement,
+    pub acceptance: Acceptance,
 }
 
 impl Suspect {
+    /// Returns whether the user tolerates it, by an entry or by its cause.
+    pub fn is_skipped_by(&self, causes: &[Cause]) -> bool {
+        self.acceptance.is_complete() || self.diagnosis.is_skipped_by(causes)
+    }
+
     pub fn describe_unconfirmed(&self) -> String {
         let hint = if self.example.trial.history.clock.is_simulated() {
             "; if the simulated clock has caused that, pass --clock real"
@@ -74,6 +84,7 @@ pub fn suspects(
     judgment: &Judgment,
     measurements: &[Measurement],
     found_after: Duration,
+    accepted: &[Accepted],
 ) -> Vec<Suspect> {
     // The missing output may have been meant for the refused server.
     if trial.history.has_refused_connection() {
@@ -83,9 +94,13 @@ pub fn suspects(
     let mut suspects = Vec::new();
     for violation in judgment.violations(claims) {
         let round = round_of(trial, judgment, violation);
+        let example = Example { trial: trial.clone(), round };
+        let acceptance = Acceptance::new(accepted, baseline, &example, judgment, violation);
+        let input = acceptance.other_input;
         suspects.push(Suspect {
-            diagnosis: diagnose(baseline, &trial.history, judgment, violation),
-            example: Example { trial: trial.clone(), round },
+            diagnosis: diagnose_input(baseline, &trial.history, judgment, violation, input),
+            example,
+            acceptance,
             found_after,
             measurement: measurements.get(round).cloned().unwrap_or_default(),
         });
@@ -173,7 +188,7 @@ impl Search<'_> {
     }
 
     pub(super) fn is_skipped(&self, suspect: &Suspect) -> bool {
-        suspect.diagnosis.is_skipped_by(&self.skipped.causes)
+        suspect.is_skipped_by(&self.skipped.causes)
     }
 
     /// Returns a suspect for each claim that a trial has violated.
@@ -190,7 +205,9 @@ impl Search<'_> {
         judgment: &Judgment,
         measurements: &[Measurement],
     ) -> Vec<Suspect> {
-        let suspects = suspects(baseline, trial, judgment, measurements, self.started.elapsed());
+        let accepted = &self.context.test.options.accept;
+        let suspects =
+            suspects(baseline, trial, judgment, measurements, self.started.elapsed(), accepted);
         if let Some(suspect) = suspects.iter().find(|suspect| !self.is_skipped(suspect)) {
             self.note_failure(suspect.describe_unconfirmed());
         }
@@ -337,8 +354,11 @@ impl Search<'_> {
         has_passed: &dyn Fn(&[Fault]) -> bool,
     ) -> Result<Option<Attempt>, SearchError> {
         let cause = suspect.diagnosis.cause;
-        let candidates =
-            [shortened(faults)].into_iter().chain(simplifications(baseline, faults, cause));
+        let ordinary = more_ordinary(faults).filter(|fault| self.is_chosen(fault.action));
+        let candidates = [shortened(faults)]
+            .into_iter()
+            .chain(ordinary.filter(|_| cause != Cause::Unknown).map(|fault| vec![fault]))
+            .chain(simplifications(baseline, faults, cause));
         for simpler in candidates.filter(|simpler| simpler != faults && !has_passed(simpler)) {
             let is_smaller = simpler.len() < faults.len() || has_long(faults) != has_long(&simpler);
             let is_better = |attempt: &Attempt| {
@@ -534,6 +554,19 @@ fn with_overdue_commit(baseline: &Baseline, faults: &[Fault]) -> Option<Vec<Faul
     baseline.history.has_sent(&kill.process, Api::Produce).then(|| vec![delay, kill])
 }
 
+/// Returns a fault that any deployment has, in place of an error that depends on the workload.
+fn more_ordinary(faults: &[Fault]) -> Option<Fault> {
+    let [fault @ Fault { call: Some(_), .. }] = faults else { return None };
+    let action = if matches!(fault.action, Action::SerializationFailure | Action::LockTimeout) {
+        Action::Disconnect
+    } else if fault.action == Action::RepeatedError {
+        Action::Outage
+    } else {
+        return None;
+    };
+    Some(Fault { action, attempts: None, ..fault.clone() }).filter(|fault| fault.parse().is_ok())
+}
+
 /// Returns other faults that may show a failure more plainly or more reliably.
 fn simplifications(baseline: &Baseline, faults: &[Fault], cause: Cause) -> Vec<Vec<Fault>> {
     let is_unknown = cause == Cause::Unknown;
@@ -602,6 +635,7 @@ fn finding(Attempt { faults, reruns, mut failures }: Attempt, found_after: Durat
         reruns,
         found_after,
         measurement,
+        threads: Threads::default(),
     }
 }
 

@@ -243,8 +243,12 @@ impl Search<'_> {
             results.coverage.add(baseline, &self.context.test.claims, trial, &judgment);
             results.counted.push(trial.id);
         }
-        let mut suspects = trials.flat_map(|trial| self.suspects_in(baseline, trial));
-        if let Some(suspect) = suspects.find(|suspect| self.is_skipped(suspect)) {
+        let suspects = Vec::from_iter(trials.flat_map(|trial| self.suspects_in(baseline, trial)));
+        results.add_accepted(&suspects);
+        let causes = &self.skipped.causes;
+        if let Some(suspect) =
+            suspects.iter().find(|suspect| suspect.diagnosis.is_skipped_by(causes))
+        {
             let cause = suspect.diagnosis.cause.id();
             let omitted = format!("a violation with the cause {cause}, because of --skip");
             results.coverage.omitted.push(omitted);

@@ -1,7 +1,7 @@
 //! The processes of the application's instances.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant as RealInstant};
@@ -11,16 +11,16 @@ use seedlog_clock::Clock;
 use seedlog_isolation::Network;
 
 use super::Context;
-use super::files::{self, Root};
 use super::gate::Gate;
 use super::networks::listening_ports;
 use super::router::{TrialRouter, brokers};
 use crate::cluster::Cluster;
 use crate::dependency::Proxies;
+use crate::files::{self, Root};
 use crate::history::{ErrorCounts, History, WrittenFile};
 use crate::instance::Instance;
 use crate::process::{Group, InputErrors, Log, Parameters, lock, port};
-use crate::trial::error::Fatal;
+use crate::trial::error::{Fatal, Stall};
 use crate::trial::machine::{Event, Port, Probe};
 use crate::trial::record::{Note, Observations};
 
@@ -28,6 +28,7 @@ pub const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
 /// It is real time, because a list of sockets takes longer than a skipped minute.
 const OBSERVATION_INTERVAL: Duration = Duration::from_millis(100);
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
+const DUMP_TIME: Duration = Duration::from_secs(2);
 /// What Spring for Apache Kafka prints by default.
 const SPRING_PATTERNS: [&str; 3] = ["o.s.k.", "org.springframework.kafka", "ntainer#"];
 
@@ -183,6 +184,18 @@ impl<'a> Instances<'a> {
         self.running.get(instance).is_some_and(|running| running.group.signal(signal))
     }
 
+    /// Ends the trial with a thread dump if the test asks for one.
+    pub fn on_hang(&mut self) -> Result<(), Stall> {
+        let can_dump_threads = self.groups().any(|(_, group)| group.can_dump_threads());
+        self.observations.can_dump_threads = can_dump_threads;
+        if !self.context.test.dumps_threads {
+            return Ok(());
+        }
+        self.groups().for_each(|(_, group)| group.dump_threads());
+        std::thread::sleep(DUMP_TIME);
+        Err(Stall::NoProgress)
+    }
+
     pub fn remove(&mut self, instance: &Instance) {
         self.running.remove(instance);
     }
@@ -217,6 +230,19 @@ impl<'a> Instances<'a> {
             Some(Event::Listening { instance: probe.instance, port })
         });
         self.probing.run(|| events.collect()).unwrap_or_default()
+    }
+
+    /// Returns `{http-port}` if an instance listens on it, or else its only port.
+    pub fn http_port(&self, instance: &Instance) -> Option<u16> {
+        let probe = Probe { instance: instance.clone(), assumes_open: false, accepts_other: true };
+        Some(self.running.get(instance)?.find_port(&probe)?.address.port())
+    }
+
+    pub fn connect(&self, instance: &Instance, port: u16) -> Option<TcpStream> {
+        match &self.running.get(instance)?.network {
+            Some(network) => network.connect(port).ok(),
+            None => TcpStream::connect_timeout(&port::open_address(port)?, PROBE_INTERVAL).ok(),
+        }
     }
 
     /// Records the sockets and the files of the instances from time to time.

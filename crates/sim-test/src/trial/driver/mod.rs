@@ -1,15 +1,16 @@
 //! Connects a trial to its cluster, its proxies and its `instances`, and watches for a `bypass`.
 //! With the simulated clock, `skipping` serves them. With `--isolate`, they run in private
 //! `networks`, each of which has a `router`. Otherwise a `gate` applies the `policy` for other
-//! servers. At the end, the written `files` are searched for tokens.
+//! servers. `setup` runs the commands that precede the application.
 
 mod bypass;
-mod files;
 mod gate;
 mod instances;
+mod liveness;
 mod networks;
 mod policy;
 mod router;
+mod setup;
 mod skipping;
 mod user_rules;
 
@@ -23,14 +24,18 @@ use seedlog::time::Instant;
 use seedlog_clock::Clock;
 use seedlog_sim_live::Control;
 use seedlog_sim_live::server::RegistryServer;
+use seedlog_supervisor::copy_tree;
 use tracing::{info, info_span};
 
 use self::bypass::{Guard, Scripts};
 use self::gate::Gate;
 use self::instances::Instances;
+use self::liveness::Prober;
 use self::networks::Networks;
 use self::policy::{Policy, is_same_server};
 use self::router::{TrialRouter, brokers};
+use self::setup::Preparation;
+pub use self::setup::run_setup;
 use self::skipping::Skipping;
 use super::error::{Fatal, Stall, Stop};
 use super::machine::{Action, Event, Evidence, Hint, Purpose, Setup, Status, Trial};
@@ -38,12 +43,11 @@ use super::record::{Finished, Job, Note, State};
 use crate::clock::{ClockKind, ClockUsage, Schedule};
 use crate::cluster::{Cluster, ClusterError, Firing, Kafka, KafkaCluster, SimulatedCluster};
 use crate::dependency::{PreparedStore, Proxies, ProxyAction, TrialStores, postgres_server};
+use crate::files::OutputFiles;
 use crate::history::History;
 use crate::inputs::Inputs;
 use crate::obstacle::failed_login;
-use crate::process::{
-    COMMAND_TIMEOUT, Group, Parameters, Peer, Script, UserPostgres, Workspace, describe, lock,
-};
+use crate::process::{Parameters, Peer, Script, SocketThread, UserPostgres, Workspace, lock};
 use crate::queries::{Checker, KnownColumns, Occasion};
 use crate::sink::{Sink, write_inputs};
 use crate::source::{CommandSource, HttpSource, Source, StepRunner, TopicSource};
@@ -75,6 +79,15 @@ pub struct Shared {
     pub warnings: Mutex<Vec<String>>,
     /// The first failure that any trial has shown. The test cannot hold after it.
     pub first_failure: Mutex<Option<String>>,
+}
+
+impl Shared {
+    fn warn(&self, warning: String) {
+        let mut warnings = lock(&self.warnings);
+        if !warnings.contains(&warning) {
+            warnings.push(warning);
+        }
+    }
 }
 
 /// What all trials of a test share.
@@ -188,31 +201,6 @@ impl Drop for Starting<'_> {
     }
 }
 
-/// Serves the sockets of a trial's cluster and schema registry until it is dropped.
-struct SocketThread {
-    runtime: tokio::runtime::Handle,
-    _stop: tokio::sync::oneshot::Sender<()>,
-}
-
-impl SocketThread {
-    fn start(clock: &Clock) -> Result<SocketThread, Fatal> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime =
-            runtime.map_err(|error| Fatal::Cluster(ClusterError::Runtime { source: error }))?;
-        let (stop, stopped) = tokio::sync::oneshot::channel();
-        let thread = SocketThread { runtime: runtime.handle().clone(), _stop: stop };
-        std::thread::spawn(clock.track(move || runtime.block_on(stopped)));
-        Ok(thread)
-    }
-}
-
-struct Reset<'a> {
-    group: Group<'a>,
-    started: RealInstant,
-    /// It keeps the private network of the command.
-    _script: Script<'a>,
-}
-
 /// The fields are dropped in order, so commands end before the servers that they use.
 struct Driver<'a> {
     context: &'a Context<'a>,
@@ -224,12 +212,14 @@ struct Driver<'a> {
     /// The names of the cluster's rules.
     rules: BTreeSet<String>,
     guard: Guard<'a>,
+    prober: Prober,
     instances: Instances<'a>,
-    reset: Option<Reset<'a>>,
+    preparation: Option<Preparation<'a>>,
     source: Box<dyn Source + 'a>,
     steps: Option<StepRunner<'a>>,
     checker: Option<Checker<'a>>,
     sink: Option<Sink<'a>>,
+    files: Option<OutputFiles<'a>>,
     cluster: Box<dyn Cluster + 'a>,
     registry: RegistryServer,
     proxies: Proxies,
@@ -247,13 +237,14 @@ pub fn drive(
     purpose: Purpose<'_>,
     caller: &Caller<'_>,
 ) -> Result<Finished, Fatal> {
-    let used_tls = context.test.tls.is_used();
-    let result = drive_once(context, purpose.clone(), caller);
+    with_tls_restart(context.test, || drive_once(context, purpose.clone(), caller))
+}
+
+fn with_tls_restart<T>(test: &Test, run: impl Fn() -> Result<T, Fatal>) -> Result<T, Fatal> {
+    let used_tls = test.tls.is_used();
+    let result = run();
     let is_harmful = matches!(result, Err(Fatal::Bypass(_) | Fatal::Unsafe(_)));
-    if !used_tls && context.test.tls.is_used() && !is_harmful {
-        return drive_once(context, purpose, caller);
-    }
-    result
+    if !used_tls && test.tls.is_used() && !is_harmful { run() } else { result }
 }
 
 fn drive_once(
@@ -270,8 +261,8 @@ fn drive_once(
     }
     let inputs = context.inputs.on_clock(&clock).with_partitions(purpose.partitions());
     let context = &Context { inputs: &inputs, ..*context };
-    let sockets = SocketThread::start(&clock)?;
-    let _runtime = sockets.runtime.enter();
+    let sockets = SocketThread::start(&clock).map_err(|source| ClusterError::Runtime { source })?;
+    let _runtime = sockets.enter();
     let root = context.workspace.directory.join(format!("trial-{number}"));
     let recording = context.records.then(|| root.with_extension("rec"));
     let trial = Trial::new(
@@ -310,18 +301,19 @@ fn drive_once(
 fn warn_of_servers(context: &Context<'_>, history: &History) {
     let undeclared =
         history.connections.iter().filter(|attempt| attempt.is_obstacle() && !attempt.is_isolated);
-    for warning in undeclared.map(|attempt| attempt.refusal()) {
-        let mut warnings = lock(&context.shared.warnings);
-        if !warnings.contains(&warning) {
-            warnings.push(warning);
-        }
-    }
+    undeclared.for_each(|attempt| context.shared.warn(attempt.refusal()));
 }
 
 fn create_files(context: &Context<'_>, parameters: &Parameters) -> Result<(), Fatal> {
     for path in [&parameters.directory, &parameters.temporary] {
         std::fs::create_dir_all(path)
             .map_err(|source| Fatal::Directory { path: path.clone(), source })?;
+    }
+    if let Some(original) = &context.test.fixtures.directory {
+        let path = &parameters.directory;
+        let copied =
+            std::fs::remove_dir(path).and_then(|()| copy_tree(original, path, None, &|_| true));
+        copied.map_err(|source| Fatal::Directory { path: path.clone(), source })?;
     }
     write_inputs(context.inputs, 0..context.inputs.count(), parameters).map_err(Fatal::Command)?;
     parameters.render_templates(context.test).map_err(Fatal::Command)
@@ -398,7 +390,9 @@ impl<'a> Driver<'a> {
             starting,
             rules: BTreeSet::new(),
             guard: Guard::new(context, policy, trial.job().is_none()),
-            reset: None,
+            preparation: None,
+            files: OutputFiles::of(test, &parameters, &inputs.finder),
+            prober: Prober::default(),
             source: context.source(&parameters, router.as_ref())?,
             sink: context.sink(&parameters, router.as_ref())?,
             instances: Instances::new(context, parameters.clone(), router, gate),
@@ -456,7 +450,7 @@ impl<'a> Driver<'a> {
     /// Looks for connections that bypass a proxy. Returns the real time until the next look.
     fn poll_guard(&mut self) -> Result<Duration, Fatal> {
         let mut scripts = Scripts::new();
-        scripts.extend(self.reset.as_ref().map(|reset| ("--reset", &reset.group)));
+        scripts.extend(self.preparation.as_ref().map(|command| (command.option, &command.group)));
         let check = self.sink.as_ref().and_then(|sink| sink.running.as_ref());
         scripts.extend(check.map(|(_, group)| ("--check", group)));
         scripts.extend(self.source.command().map(|group| ("--send-command", group)));
@@ -518,7 +512,11 @@ impl<'a> Driver<'a> {
 
     fn poll_commands(&mut self) -> Result<(), Stop> {
         let mut events = self.instances.poll();
-        events.extend(self.poll_reset()?);
+        if let Some(probe) = &self.context.test.liveness {
+            let running = self.trial.serving_instances();
+            events.extend(self.prober.poll(probe, running, &self.instances, self.cluster.now()));
+        }
+        events.extend(self.poll_preparation()?.then_some(Event::ResetDone));
         events.extend(
             self.steps.iter_mut().flat_map(|steps| steps.finished.drain(..)).map(Event::StepDone),
         );
@@ -526,27 +524,6 @@ impl<'a> Driver<'a> {
             events.extend(sink.poll().map_err(Fatal::Store)?.map(Event::SinkRead));
         }
         events.into_iter().try_for_each(|event| self.handle(event))
-    }
-
-    fn poll_reset(&mut self) -> Result<Option<Event>, Fatal> {
-        let Some(Reset { group, started, .. }) = &mut self.reset else { return Ok(None) };
-        let reason = match group.output() {
-            Some((status, _)) if status.success() => {
-                self.reset = None;
-                self.proxies.check()?;
-                return Ok(Some(Event::ResetDone));
-            }
-            Some((status, _)) => describe(status),
-            None if started.elapsed() <= COMMAND_TIMEOUT => return Ok(None),
-            None => format!("did not end within {} s", COMMAND_TIMEOUT.as_secs()),
-        };
-        let mut reasons = vec![reason + &group.log.error_suffix()];
-        self.instances.record_connections(self.trial.history_mut())?;
-        let refused = self.trial.history().connections.iter().find(|attempt| attempt.is_obstacle());
-        reasons.extend(
-            refused.map(|attempt| format!("--isolate refused {attempt}; {}", attempt.next_step)),
-        );
-        Err(Fatal::Reset(reasons.join("; ")))
     }
 
     fn status(&self, firings: Vec<Firing>) -> Status {
@@ -567,7 +544,11 @@ impl<'a> Driver<'a> {
     }
 
     fn handle(&mut self, event: Event) -> Result<(), Stop> {
+        let had_hung = self.trial.history().hang.is_some();
         let output = self.trial.handle(self.cluster.now(), event)?;
+        if !had_hung && self.trial.history().hang.is_some() {
+            self.instances.on_hang()?;
+        }
         self.deadline = output.deadline;
         let mut results = Vec::new();
         for action in output.actions {
@@ -581,11 +562,7 @@ impl<'a> Driver<'a> {
         match action {
             Action::Reset => {
                 let command = self.context.test.spec.reset.as_deref().unwrap_or_default();
-                let router = self.instances.router.as_ref();
-                let script =
-                    self.context.script(command, &self.parameters, Clock::real(), router)?;
-                let group = script.start().map_err(Fatal::Command)?;
-                self.reset = Some(Reset { group, started: RealInstant::now(), _script: script });
+                self.start_preparation("--reset", command)?;
             }
             Action::Start { instance, number, is_upgraded } => {
                 self.instances.start(
@@ -616,6 +593,8 @@ impl<'a> Driver<'a> {
             Action::ReadSink(inputs) => {
                 if let Some(sink) = &mut self.sink {
                     sink.begin_read(inputs).map_err(Fatal::Command)?;
+                } else if let Some(files) = &mut self.files {
+                    results.push(Event::SinkRead(files.read().map_err(Stall::from)?));
                 }
             }
             Action::ReadTables { pause } => {
@@ -698,6 +677,15 @@ impl<'a> Driver<'a> {
     /// Ends the processes, and returns what was recorded.
     fn finish(mut self, stop: Option<Stop>) -> Result<Finished, Fatal> {
         let bypass = self.guard.check(&self.instances);
+        if let Some(failure) = self
+            .prober
+            .only_failure()
+            .filter(|_| self.trial.history().hang.is_some() || self.trial.job().is_none())
+        {
+            self.context.shared.warn(format!(
+                "the liveness probe has never succeeded ({failure}), so it restarts no instance"
+            ));
+        }
         let queries = self.finish_queries(stop.as_ref());
         if self.trial.job().is_none() {
             self.trial.history_mut().input_errors = self.instances.input_errors();
@@ -707,6 +695,12 @@ impl<'a> Driver<'a> {
         self.instances.record_connections(history)?;
         let mut log = self.instances.finish(&*self.cluster, history);
         log.extend(sequence_note(history));
+        let has_faults = history.events.iter().any(|event| event.fault().is_some());
+        if !has_faults && !self.context.test.has_sink() {
+            let Context { test, inputs, .. } = *self.context;
+            self.instances.observations.output_files =
+                OutputFiles::find(test, &self.parameters, &inputs.finder, history);
+        }
         log.sort_by_key(|note| note.at);
         // Harm to the user's systems comes before any failure that may follow from it.
         self.proxies.check_original(postgres_server(self.context.stores))?;
@@ -715,6 +709,7 @@ impl<'a> Driver<'a> {
         let traffic = self.registry.traffic();
         history.registry_requests = traffic.requests;
         let mut observations = self.instances.observations;
+        observations.sources = self.context.test.sources.mentioned_in(&log);
         observations.missing_schema = traffic.not_found;
         observations.peers.remove(&self.registry.address());
         observations.peers.retain(|peer| !self.proxies.has_address(*peer));

@@ -124,7 +124,7 @@ impl Driver<'_> {
 
     /// `--check` and `--reset` run in real time.
     fn runs_script(&self) -> bool {
-        self.reset.is_some() || self.sink.as_ref().is_some_and(|sink| sink.running.is_some())
+        self.preparation.is_some() || self.sink.as_ref().is_some_and(|sink| sink.running.is_some())
     }
 
     fn is_ordered(&self) -> bool {

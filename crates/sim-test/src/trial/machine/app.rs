@@ -110,7 +110,7 @@ fn new_history(setup: Setup<'_>, baseline: Option<&Baseline>) -> History {
         has_outside_server: !setup.test.outside_servers().is_empty(),
         is_fixed: setup.inputs.is_fixed,
         steps: setup.test.step_layout(),
-        preloaded: setup.test.preloads.iter().map(|preload| preload.topic.name.clone()).collect(),
+        preloaded: setup.test.filled_topics().cloned().collect(),
         ..Observed::default()
     };
     let journal = setup.test.recorder.is_some().then(Journal::default);
@@ -171,7 +171,7 @@ impl<'a> App<'a> {
     }
 
     pub const fn has_sink(&self) -> bool {
-        self.test.spec.check.is_some()
+        self.test.has_sink()
     }
 
     /// Returns the least time between two passes over all inputs.

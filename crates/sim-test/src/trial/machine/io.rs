@@ -35,6 +35,11 @@ pub enum Event {
         instance: Instance,
         port: Port,
     },
+    /// An instance has failed its liveness probe too often.
+    ProbeFailed {
+        instance: Instance,
+        reason: String,
+    },
     ResetDone,
     SinkRead(Snapshot),
     StepDone(StepDone),

@@ -55,6 +55,7 @@ use super::error::{Fatal, Stall, Stop};
 use super::record::{End, Finished, Job};
 use crate::baseline::Baseline;
 use crate::history::History;
+use crate::instance::Instance;
 use crate::source::Server;
 
 const BOOT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -198,6 +199,10 @@ impl<'a> Trial<'a> {
         matches!(&self.script, Script::Rounds(rounds) if rounds.suspects_failure())
     }
 
+    pub fn serving_instances(&self) -> Vec<Instance> {
+        self.app.supervisor.serving().map(|instance| instance.id.clone()).collect()
+    }
+
     /// Returns the instances that a load balancer would use.
     pub fn servers(&self) -> Vec<Server> {
         let role = self.app.history.server.as_ref();
@@ -230,6 +235,7 @@ impl<'a> Trial<'a> {
             }
             Event::CpuTimes(times) => app.supervisor.on_cpu_times(&times, &app.clock),
             Event::Listening { instance, port } => app.supervisor.on_listening(&instance, port),
+            Event::ProbeFailed { instance, reason } => app.on_failed_probe(&instance, reason),
             Event::InputsAllowed => app.on_inputs_allowed(),
             Event::StepDone(done) => app.entities.on_step_done(done),
             Event::ResetDone => self.check_sink()?,

@@ -155,7 +155,7 @@ impl App<'_> {
             format!("the check command {failure}")
         } else if let Some(process) = silent_member(test, history).filter(|_| done > 0) {
             format!("{process} is a member of a group, and has not committed an offset")
-        } else if (done == 0 || awaits_topics(test, history)) && test.spec.check.is_none() {
+        } else if (done == 0 || awaits_topics(test, history)) && !test.has_sink() {
             self.explain_no_output(evidence)
         } else if done == history.inputs.len() || (done == 0 && !history.checks.is_empty()) {
             "the application had not committed all inputs".into()

@@ -19,6 +19,7 @@ use crate::spec::Transport;
 
 /// The time between SIGTERM and SIGKILL, unless a fault has its own.
 const GRACE: Duration = Duration::from_secs(10);
+const KUBERNETES_GRACE: Duration = Duration::from_secs(30);
 /// The delay before a restart, for each exit since the application last fetched a record.
 const BACKOFF: Duration = Duration::from_millis(200);
 /// The delay of an application that keeps exiting doubles between these times, as in Kubernetes.
@@ -144,8 +145,13 @@ impl Supervisor {
         self.instances.iter().any(|instance| instance.is_detached)
     }
 
+    /// Returns the instances that are neither paused nor shutting down.
+    pub fn serving(&self) -> impl Iterator<Item = &Supervised> {
+        self.running().filter(|instance| instance.kill_at.is_none())
+    }
+
     pub fn servers(&self, process: &str) -> Vec<Server> {
-        let serving = self.running_of(process).filter(|instance| instance.kill_at.is_none());
+        let serving = self.serving().filter(|instance| instance.id.process() == process);
         let servers = serving.filter_map(|instance| {
             Some(Server { instance: instance.id.clone(), address: instance.port?.address })
         });
@@ -289,6 +295,13 @@ impl<'a> App<'a> {
         if instance.kill_at.is_none() {
             instance.grace = grace.unwrap_or(GRACE);
             self.signal(id, Signal::SIGTERM);
+        }
+    }
+
+    pub fn on_failed_probe(&mut self, id: &Instance, reason: String) {
+        if self.supervisor.serving().any(|instance| instance.id == *id) {
+            self.add_event(id, EventKind::ProbeFailed(reason));
+            self.terminate(id, Some(KUBERNETES_GRACE));
         }
     }
 

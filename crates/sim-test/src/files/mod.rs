@@ -1,5 +1,7 @@
 //! Looks for tokens in the files that an application has written.
 
+mod outputs;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
@@ -7,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use seedlog_sim_judge::tokens::{Finder, token_number};
 
+pub use self::outputs::OutputFiles;
 use crate::history::WrittenFile;
 use crate::obstacle::has_log_level;
 

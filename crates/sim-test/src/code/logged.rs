@@ -1,0 +1,203 @@
+//! Picks the lines of a log that are about one input, and about the failures of its requests.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use seedlog::time::Instant;
+use seedlog_sim_judge::tokens::{may_have_token, token};
+
+use super::{Place, frames, places_in};
+use crate::history::{EventKind, Name};
+use crate::obstacle::{application_error, has_log_level, reports_error};
+use crate::trial::{Finished, Note};
+
+const TRACEBACK: &str = "Traceback (most recent call last)";
+/// The longest time between a failure and its message, and between that and an exit.
+const MAX_DELAY: Duration = Duration::from_secs(2);
+/// The longest time that it takes to print one error with its stack trace.
+const MAX_ENTRY_TIME: Duration = Duration::from_millis(500);
+const MAX_ERRORS: usize = 2;
+const MAX_LINE_LENGTH: usize = 200;
+
+/// An error with the lines that continue it.
+struct Entry<'a> {
+    notes: Vec<&'a Note>,
+    place: Option<Place>,
+}
+
+impl Entry<'_> {
+    fn first(&self) -> &Note {
+        self.notes[0]
+    }
+
+    fn continues_with(&self, note: &Note) -> bool {
+        let text = &note.message;
+        let follows_frame = self.notes.last().is_some_and(|last| last.message.starts_with(' '));
+        let mut earlier = self.notes.iter().map(|note| note.message.as_str());
+        // Python introduces the traceback of a chained exception with a colon.
+        let is_next_traceback = text.starts_with(TRACEBACK)
+            && self.has(|line| line.starts_with(TRACEBACK))
+            && earlier.rfind(|line| !line.is_empty()).is_some_and(|line| !line.ends_with(':'));
+        let is_new = !text.starts_with(' ')
+            && (has_log_level(text) || (may_have_token(text) && !follows_frame));
+        !is_new && !is_next_traceback && note.at <= self.first().at + MAX_ENTRY_TIME
+    }
+
+    fn has(&self, is_match: impl Fn(&str) -> bool) -> bool {
+        self.notes.iter().any(|note| is_match(&note.message))
+    }
+
+    fn lines(&self) -> Vec<&str> {
+        self.notes.iter().map(|note| note.message.as_str()).collect()
+    }
+
+    /// Returns the innermost frame of the project. Only Python prints that last.
+    fn find_place(&self, trial: &Finished) -> Option<Place> {
+        let text = frames::unescaped(&self.lines().join("\n"));
+        let mut tracebacks = text.split(TRACEBACK).skip(1);
+        let in_traceback = tracebacks.find_map(|traceback| places_in(trial, traceback).pop());
+        in_traceback.or_else(|| places_in(trial, &text).into_iter().next())
+    }
+
+    /// Returns its message and its innermost cause.
+    fn quotation(&self) -> Option<Note> {
+        let lines = self.lines();
+        let mut parts = Vec::from_iter(application_error(&lines[..1]));
+        parts.extend(application_error(&lines));
+        parts.dedup();
+        (!parts.is_empty()).then(|| Note { message: parts.join(": "), ..self.first().clone() })
+    }
+}
+
+/// What an application has logged about a failure.
+#[derive(Default)]
+pub struct Logged {
+    pub lines: Vec<Note>,
+    pub place: Option<Place>,
+}
+
+pub struct TrialLog<'a> {
+    trial: &'a Finished,
+    /// Those since the first fault, except at the places that had logged one before it.
+    errors: Vec<Entry<'a>>,
+}
+
+impl<'a> TrialLog<'a> {
+    pub fn new(trial: &'a Finished) -> TrialLog<'a> {
+        let mut errors: Vec<Entry<'_>> = Vec::new();
+        let mut open: BTreeMap<&Name, usize> = BTreeMap::new();
+        for note in trial.log.iter().filter(|note| !note.process.is_empty()) {
+            let entry = open.get(&note.process).map(|index| &mut errors[*index]);
+            if let Some(entry) = entry.filter(|entry| entry.continues_with(note)) {
+                entry.notes.push(note);
+            } else if note.message.starts_with(TRACEBACK) || reports_error(&note.message) {
+                open.insert(&note.process, errors.len());
+                errors.push(Entry { notes: vec![note], place: None });
+            } else {
+                open.remove(&note.process);
+            }
+        }
+        errors.iter_mut().for_each(|entry| entry.place = entry.find_place(trial));
+        // A fault is recorded a moment after it has fired.
+        let first_fault = trial.history.events.iter().find(|event| event.fault().is_some());
+        let is_early = |entry: &mut Entry<'_>| {
+            first_fault.is_some_and(|fault| entry.first().at + MAX_ENTRY_TIME < fault.at)
+        };
+        let usual = Vec::from_iter(errors.extract_if(.., is_early).filter_map(|entry| entry.place));
+        errors.retain(|entry| entry.place.as_ref().is_none_or(|place| !usual.contains(place)));
+        TrialLog { trial, errors }
+    }
+
+    /// Returns when the last request of each instance for an input failed.
+    fn last_failures(&self, input: usize) -> BTreeMap<&'a Name, Instant> {
+        let history = &self.trial.history;
+        let calls = history
+            .calls_of(input)
+            .filter_map(|call| call.failure.as_ref().map(|failure| (call.by.name(), failure.at)));
+        let sends = history
+            .batches_of(input)
+            .filter_map(|batch| Some((batch.by.name(), batch.failure()?.at)));
+        calls.chain(sends).collect()
+    }
+
+    /// Returns the errors with the token of an input, or else the first after each failure.
+    fn errors_for(&self, input: usize) -> Vec<&Entry<'a>> {
+        let token = token(input);
+        let named = self.errors.iter().filter(|entry| entry.has(|line| line.contains(&token)));
+        let mut errors = Vec::from_iter(named);
+        if errors.iter().any(|entry| entry.place.is_some()) {
+            return errors;
+        }
+        for (instance, failed_at) in self.last_failures(input) {
+            let mut following = self.errors.iter().filter(|entry| {
+                entry.first().process == *instance
+                    && (failed_at..failed_at + MAX_DELAY).contains(&entry.first().at)
+                    && !entry.has(may_have_token)
+            });
+            // A client library may log the failure before the application does.
+            let first = following.next();
+            let is_next = |entry: &&Entry<'_>| {
+                first.is_some_and(|first| entry.first().at <= first.first().at + MAX_ENTRY_TIME)
+            };
+            let mut candidates = first.into_iter().chain(following.take_while(is_next).take(1));
+            errors.extend(candidates.find(|entry| entry.place.is_some()).or(first));
+        }
+        errors
+    }
+
+    /// Returns the error with which an instance last exited during a hang.
+    fn error_in_crash_loop(&self) -> Option<&Entry<'a>> {
+        let history = &self.trial.history;
+        let hang = history.hang.as_ref()?;
+        let exit = history.events.iter().rfind(|event| {
+            matches!(event.kind, EventKind::Exited(_)) && (hang.since..hang.at).contains(&event.at)
+        })?;
+        self.errors.iter().rfind(|entry| {
+            entry.first().process == *exit.instance.name()
+                && entry.first().at + MAX_DELAY >= exit.at
+        })
+    }
+
+    fn relevant_errors(&self, input: usize) -> Vec<&Entry<'a>> {
+        let mut errors = Vec::from_iter(self.error_in_crash_loop());
+        errors.extend(self.errors_for(input));
+        errors.sort_by_key(|entry| entry.place.is_none());
+        errors
+    }
+
+    /// Returns each error in some time that has the token of an input, or else no token.
+    pub fn errors_in(&self, time: &Range<Instant>, input: Option<usize>) -> Vec<Note> {
+        let entries = self.errors.iter().filter(|entry| match input.map(token) {
+            Some(token) => entry.has(|line| line.contains(&token)),
+            None => time.contains(&entry.first().at) && !entry.has(may_have_token),
+        });
+        let notes = entries.filter_map(|entry| {
+            let mut note = entry.quotation()?;
+            note.message.extend(entry.place.iter().map(|place| format!(" ({place})")));
+            Some(note)
+        });
+        notes.collect()
+    }
+
+    pub fn place_for(&self, input: usize) -> Option<Place> {
+        self.relevant_errors(input).first()?.place.clone()
+    }
+
+    /// Returns the first errors for an input. If none has its token, adds the last line that has.
+    pub fn about(&self, input: usize) -> Logged {
+        let errors = self.relevant_errors(input);
+        let mut lines = Vec::from_iter(errors.iter().filter_map(|entry| entry.quotation()));
+        lines.dedup_by(|later, earlier| later.message == earlier.message);
+        lines.truncate(MAX_ERRORS);
+        let token = token(input);
+        let is_named = errors.iter().any(|entry| entry.has(|line| line.contains(&token)));
+        let mut others = self.trial.log.iter().filter(|note| !note.process.is_empty());
+        let last = others.rfind(|note| !is_named && note.message.contains(&token));
+        lines.extend(last.map(|note| {
+            let end = note.message.floor_char_boundary(MAX_LINE_LENGTH);
+            Note { message: note.message[..end].trim().into(), ..note.clone() }
+        }));
+        Logged { lines, place: errors.first().and_then(|entry| entry.place.clone()) }
+    }
+}

@@ -1,0 +1,44 @@
+//! Finds the lines of an application's log that belong to a failure, and the place in its code.
+//!
+//! `frames` reads the files that a line mentions, and `sources` finds them in the user's project.
+//! `logged` picks the lines for one input, and `threads` reads a thread dump. A place always comes
+//! from what the application has printed. No source file is read.
+
+mod frames;
+mod logged;
+mod sources;
+#[cfg(test)]
+mod tests;
+mod threads;
+
+use std::fmt::{self, Display, Formatter};
+
+use serde::{Deserialize, Serialize};
+
+pub use self::logged::{Logged, TrialLog};
+pub use self::sources::Sources;
+pub use self::threads::Threads;
+use crate::trial::Finished;
+
+/// A line of the user's project. Its path starts at the root of the repository.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+pub struct Place {
+    pub file: String,
+    pub line: u32,
+}
+
+impl Display for Place {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.file, self.line)
+    }
+}
+
+/// Returns the places in a text of a trial's log, in their order.
+fn places_in(trial: &Finished, text: &str) -> Vec<Place> {
+    let frames = frames::in_text(text).into_iter();
+    let places = frames.filter_map(|frame| {
+        let file = trial.observations.sources.get(&frame.path)?.clone();
+        Some(Place { file, line: frame.line })
+    });
+    places.collect()
+}

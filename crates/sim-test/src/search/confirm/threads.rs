@@ -1,0 +1,43 @@
+//! Repeats a hang to dump the application's threads. That ends most processes, so it needs a trial
+//! of its own.
+
+use crate::baseline::Baseline;
+use crate::claim::Kind;
+use crate::code::Threads;
+use crate::diagnosis::Cause;
+use crate::search::{Finding, Search, SearchError};
+use crate::trial::{Context, Note};
+use crate::verdict::Violation;
+
+impl Search<'_> {
+    pub(in crate::search) fn dump_threads(
+        &self,
+        baseline: &Baseline,
+        finding: &mut Finding,
+    ) -> Result<(), SearchError> {
+        let Finding { diagnosis, trial, faults, reruns, .. } = finding;
+        let Some(hang) = &trial.history.hang else { return Ok(()) };
+        if diagnosis.violation != Violation::Claim(Kind::Stuck)
+            || diagnosis.cause != Cause::Hang
+            || reruns.reproduced == 0
+            || !trial.history.clock.is_simulated()
+            || !trial.observations.can_dump_threads
+        {
+            return Ok(());
+        }
+        let mut test = self.context.test.clone();
+        test.dumps_threads = true;
+        let schedule = trial.history.schedule;
+        let search =
+            Search { context: &Context { test: &test, schedule, ..*self.context }, ..*self };
+        if let Some(rerun) = search.repeat(baseline, faults, 1, "taking a thread dump")?.pop() {
+            finding.threads = Threads::read(&rerun);
+            trial.log.extend(Threads::dump_of(&rerun).into_iter().map(|note| Note {
+                at: hang.at,
+                process: format!("{} in a rerun", note.process).into(),
+                ..note
+            }));
+        }
+        Ok(())
+    }
+}

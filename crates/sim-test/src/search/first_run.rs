@@ -1,0 +1,108 @@
+//! Runs an application without faults and without a verdict, for `sim init` and `--try`.
+
+use std::cell::RefCell;
+
+use super::discover::{Discovered, discover};
+use super::scheduler::{self, Jobs, Repetition};
+use super::{Console, SearchError, advice, fallback, with_context};
+use crate::clock::ClockKind;
+use crate::discovery::Discovery;
+use crate::obstacle::{Failure, Obstacle};
+use crate::process::preset_variables;
+use crate::report::Effects;
+use crate::spec::Test;
+use crate::trial::{Context, End, run_without_faults};
+
+/// Why the application could not be run.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum FirstRunError {
+    #[error("the test was interrupted")]
+    Interrupted,
+    /// A store could not be started, or could not load its file.
+    #[error("{0}")]
+    Store(String),
+    #[error("{0}")]
+    Other(String),
+}
+
+impl From<String> for FirstRunError {
+    fn from(message: String) -> FirstRunError {
+        FirstRunError::Other(message)
+    }
+}
+
+/// Does some work with the servers of a test, and hides the secrets in its error.
+fn run<T>(
+    test: &Test,
+    console: &Console<'_>,
+    work: impl FnOnce(&Context<'_>, &Console<'_>) -> Result<T, SearchError>,
+) -> Result<T, FirstRunError> {
+    let secrets = &RefCell::new(test.secrets.clone());
+    let redact = |text: String| secrets.borrow().redact(text).into_inner();
+    match with_context(test, secrets, console, work) {
+        _ if (console.is_interrupted)() => Err(FirstRunError::Interrupted),
+        Ok(result) => Ok(result),
+        Err(SearchError::Store(error)) => Err(FirstRunError::Store(redact(error.to_string()))),
+        Err(error) => Err(FirstRunError::Other(redact(error.to_string()))),
+    }
+}
+
+fn obstacle(found: &Discovered) -> Option<Obstacle> {
+    let has_files = found.trial.history.files.values().any(|file| file.has_tokens);
+    let has_failed = !found.choice.is_usable || !found.run.has_outputs();
+    let is_reported = has_failed && !(has_files && found.test.sends_one_of_each);
+    is_reported.then(|| found.test.secrets.redact(found.obstacle()).into_inner())
+}
+
+/// Runs an application without faults on a simulated cluster, and discovers the topics that the
+/// test lacks. It starts the application at most three times, and prints no lines.
+///
+/// # Errors
+/// Returns why the application could not be run. Its own failure is a part of the result.
+pub fn first_run(test: &Test, console: &Console<'_>) -> Result<Discovery, FirstRunError> {
+    let found = run(test, &Console { line: &|_| {}, ..*console }, discover)?;
+    let obstacle = obstacle(&found);
+    Ok(Discovery {
+        effects: Effects::new(&found.test, &found.inputs, &found.trial, obstacle.as_ref()),
+        preset_variables: preset_variables(test),
+        failure: obstacle.as_ref().map(ToString::to_string),
+        obstacle,
+        run: found.test.secrets.redact(found.run).into_inner(),
+        topics: found.choice,
+        starts: found.starts,
+    })
+}
+
+fn try_steps(context: &Context<'_>, console: &Console<'_>) -> Result<Effects, SearchError> {
+    let can_skip = fallback::check_system(context.test).is_ok();
+    let context =
+        &Context { clock: if can_skip { context.clock } else { ClockKind::Real }, ..*context };
+    let trial = |_: usize, is_aborted: &dyn Fn() -> bool| {
+        Ok(run_without_faults(context, is_aborted, &|_| {})?)
+    };
+    let work = Repetition::new(1, &console.is_interrupted, &trial);
+    let mut finished = None;
+    let tick = || (console.progress)("waiting for the effects of the steps");
+    scheduler::run(&work, Jobs::ONE, &mut |trial| finished = Some(trial), &tick)?;
+    let trial = finished.ok_or(SearchError::Interrupted)?;
+    let obstacle = (trial.end != End::Settled)
+        .then(|| advice::obstacle(context.test, &trial, Failure::Unfinished));
+    Ok(Effects::new(context.test, context.inputs, &trial, obstacle.as_ref()))
+}
+
+/// Sends one input of each kind, and returns what they have caused.
+///
+/// # Errors
+/// Returns why the application could not be run. Its own failure is a part of the result.
+pub fn try_inputs(test: &Test, console: &Console<'_>) -> Result<Effects, FirstRunError> {
+    let mut test = test.clone();
+    test.sends_one_of_each = true;
+    run(&test, console, |context, console| {
+        if context.test.has_steps() {
+            return try_steps(context, console);
+        }
+        let found = discover(context, console)?;
+        Ok(Effects::new(&found.test, &found.inputs, &found.trial, obstacle(&found).as_ref()))
+    })
+}

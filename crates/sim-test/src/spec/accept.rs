@@ -1,0 +1,106 @@
+//! The `[[test.accept]]` tables, each of which describes one finding that the user tolerates.
+
+use std::fmt::{self, Display, Formatter};
+
+use seedlog::config::suggestion;
+use serde::{Deserialize, Serialize};
+use strum::VariantArray as _;
+
+use super::one_or_many;
+use crate::code::Place;
+use crate::diagnosis::Cause;
+use crate::fault::{Action, Class, Fault, main_fault};
+use crate::search::skippable_names;
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Accepted {
+    cause: String,
+    /// A file, with or without a line.
+    place: Option<String>,
+    /// The call that the fault hits, such as `INSERT payments`.
+    call: Option<String>,
+    /// Kinds or classes of faults.
+    #[serde(deserialize_with = "one_or_many")]
+    fault: Vec<String>,
+    #[serde(default)]
+    reason: String,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum InvalidEntry {
+    #[error("cause: {name:?} is not a cause; {hint}")]
+    Cause { name: String, hint: String },
+    #[error("fault: {name:?} is neither a fault nor a class of faults; {hint}")]
+    Fault { name: String, hint: String },
+    #[error("fault: name at least one fault or class of faults")]
+    NoFault,
+    #[error("reason: say why this finding is acceptable")]
+    NoReason,
+}
+
+impl Accepted {
+    /// Returns the entry for a finding, without a reason. It needs a fault.
+    pub fn of(cause: Cause, place: Option<&Place>, faults: &[Fault]) -> Option<Accepted> {
+        let fault = main_fault(faults)?;
+        let call = fault.call.as_ref().filter(|_| place.is_none());
+        Some(Accepted {
+            cause: cause.id().into(),
+            place: place.map(Place::to_string),
+            call: call.map(|point| point.operation.clone()),
+            fault: vec![fault.action.name().into()],
+            reason: String::new(),
+        })
+    }
+
+    pub(super) fn check(&self) -> Result<(), InvalidEntry> {
+        let mut causes = skippable_names().causes;
+        causes.push(Cause::Unknown.id());
+        let mut faults = Vec::from_iter(Action::VARIANTS.iter().map(|action| action.name()));
+        faults.extend(Class::VARIANTS.iter().map(|class| class.name()));
+        if !causes.contains(&self.cause.as_str()) {
+            let hint = suggestion(&self.cause, &causes);
+            Err(InvalidEntry::Cause { name: self.cause.clone(), hint })
+        } else if let Some(name) = self.fault.iter().find(|name| !faults.contains(&name.as_str())) {
+            Err(InvalidEntry::Fault { name: name.clone(), hint: suggestion(name, &faults) })
+        } else if self.fault.is_empty() {
+            Err(InvalidEntry::NoFault)
+        } else if self.reason.trim().is_empty() {
+            Err(InvalidEntry::NoReason)
+        } else {
+            Ok(())
+        }
+    }
+
+    pub fn matches_faults(&self, faults: &[Fault]) -> bool {
+        faults.iter().any(|fault| {
+            let names = [fault.action.name(), fault.action.class().name()];
+            let call = fault.call.as_ref().map(|point| &point.operation);
+            self.fault.iter().any(|name| names.contains(&name.as_str()))
+                && (self.call.is_none() || self.call.as_ref() == call)
+        })
+    }
+
+    /// An entry without a place matches only a failure without one.
+    pub fn matches(&self, cause: Cause, place: Option<&Place>, faults: &[Fault]) -> bool {
+        let is_same_place = match (&self.place, place) {
+            (Some(given), Some(place)) => *given == place.file || *given == place.to_string(),
+            (given, place) => given.is_none() && place.is_none(),
+        };
+        self.cause == cause.id() && is_same_place && self.matches_faults(faults)
+    }
+
+    pub fn to_toml(&self) -> String {
+        format!("[[test.accept]]\n{}", toml::to_string(self).expect("an entry is serializable"))
+    }
+}
+
+impl Display for Accepted {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.cause)?;
+        for place in self.place.iter().chain(&self.call) {
+            write!(f, " at {}", place.escape_debug())?;
+        }
+        write!(f, " after {}", self.fault.join(" or "))
+    }
+}

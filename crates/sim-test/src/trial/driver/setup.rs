@@ -1,0 +1,151 @@
+//! Runs the commands of `--reset` and `--setup`, while no instance runs.
+
+use std::time::{Duration, Instant as RealInstant};
+
+use seedlog_clock::Clock;
+use seedlog_stores::TrialStore;
+
+use super::{Caller, Context, Driver, POLL_INTERVAL, with_tls_restart};
+use crate::cluster::ClusterError;
+use crate::history::describe_duration;
+use crate::process::{Group, Script, SocketThread, describe};
+use crate::spec::{Fixtures, StoredTopic};
+use crate::trial::error::{Fatal, Stop};
+use crate::trial::machine::{Purpose, Setup, Trial};
+
+const OPTION: &str = "--setup";
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+/// How long the last records of the command may take to be replicated.
+const REPLICATION_TIME: Duration = Duration::from_secs(10);
+/// Each trial writes them again.
+const MAX_RECORDS: usize = 10_000;
+
+pub struct Preparation<'a> {
+    pub option: &'static str,
+    pub group: Group<'a>,
+    started: RealInstant,
+    /// It keeps the private network of the command.
+    _script: Script<'a>,
+}
+
+/// What the command of `--setup` has left.
+pub struct SetupResult {
+    pub fixtures: Fixtures,
+    /// They are in the order of the test's stores.
+    pub servers: Vec<Box<dyn TrialStore>>,
+}
+
+fn failure(reason: impl Into<String>) -> Fatal {
+    Fatal::Preparation { option: OPTION, reason: reason.into() }
+}
+
+impl<'a> Driver<'a> {
+    pub(super) fn start_preparation(
+        &mut self,
+        option: &'static str,
+        command: &'a str,
+    ) -> Result<(), Fatal> {
+        let router = self.instances.router.as_ref();
+        let script = self.context.script(command, &self.parameters, Clock::real(), router)?;
+        let group = script.start_with_log()?;
+        let started = RealInstant::now();
+        self.preparation = Some(Preparation { option, group, started, _script: script });
+        Ok(())
+    }
+
+    /// Returns whether the command has just succeeded.
+    pub(super) fn poll_preparation(&mut self) -> Result<bool, Fatal> {
+        let Some(Preparation { option, group, started, .. }) = &mut self.preparation else {
+            return Ok(false);
+        };
+        let option = *option;
+        let timeout = self.context.test.setup_timeout;
+        let reason = match group.finish() {
+            Some(status) if status.success() => {
+                self.preparation = None;
+                self.proxies.check()?;
+                return Ok(true);
+            }
+            Some(status) => describe(status) + &group.log.cause_suffix(),
+            None if started.elapsed() <= timeout => return Ok(false),
+            None => format!(
+                "did not end within {}{}; to wait longer, set setup-timeout",
+                describe_duration(timeout),
+                group.log.error_suffix()
+            ),
+        };
+        let mut reasons = vec![reason];
+        self.instances.record_connections(self.trial.history_mut())?;
+        let refused = self.trial.history().connections.iter().find(|attempt| attempt.is_obstacle());
+        reasons.extend(
+            refused.map(|attempt| format!("--isolate refused {attempt}; {}", attempt.next_step)),
+        );
+        Err(Fatal::Preparation { option, reason: reasons.join("; ") })
+    }
+
+    fn serve_briefly(&mut self) -> Result<(), Fatal> {
+        match self.serve(self.cluster.now() + POLL_INTERVAL) {
+            Err(Stop::Fatal(fatal)) => Err(fatal),
+            _ if (self.context.workspace.is_interrupted)() => Err(failure("was interrupted")),
+            Ok(_) | Err(Stop::Stalled(_) | Stop::Aborted) => Ok(self.proxies.check()?),
+        }
+    }
+
+    fn stored_topics(&mut self) -> Result<Vec<StoredTopic>, Fatal> {
+        let deadline = RealInstant::now() + REPLICATION_TIME;
+        while RealInstant::now() < deadline {
+            self.serve_briefly()?;
+            let Some(topics) = self.cluster.stored_topics() else { continue };
+            if topics.iter().map(|topic| topic.records.len()).sum::<usize>() > MAX_RECORDS {
+                return Err(failure(format!("wrote more than {MAX_RECORDS} records; write fewer")));
+            }
+            return Ok(topics);
+        }
+        Err(failure("left a Kafka transaction open; commit or abort it"))
+    }
+
+    fn run_setup(
+        &mut self,
+        command: &'a str,
+        progress: &dyn Fn(&str),
+    ) -> Result<SetupResult, Fatal> {
+        self.start_preparation(OPTION, command)?;
+        let mut next_progress = RealInstant::now();
+        while !self.poll_preparation()? {
+            self.serve_briefly()?;
+            if let Some(running) = &self.preparation
+                && RealInstant::now() >= next_progress
+            {
+                progress(&format!("running the setup command{}", running.group.log.error_suffix()));
+                next_progress = RealInstant::now() + PROGRESS_INTERVAL;
+            }
+        }
+        let fixtures = Fixtures {
+            topics: self.stored_topics()?,
+            registry: self.registry.contents(),
+            directory: Some(self.parameters.directory.clone()),
+        };
+        Ok(SetupResult { fixtures, servers: self.stores.take_servers() })
+    }
+}
+
+/// Runs a command with the servers of a trial. The context must have the real clock.
+pub fn run_setup(
+    context: &Context<'_>,
+    command: &str,
+    progress: &dyn Fn(&str),
+) -> Result<SetupResult, Fatal> {
+    let Context { test, inputs, clock, schedule, .. } = *context;
+    with_tls_restart(test, || {
+        let sockets = SocketThread::start(&Clock::real());
+        let sockets = sockets.map_err(|source| ClusterError::Runtime { source })?;
+        let _runtime = sockets.enter();
+        let root = context.workspace.directory.join("setup");
+        let _ = std::fs::remove_dir_all(&root);
+        let caller = Caller { is_aborted: &|_| false, next_job: &|_| None, hint: &|_| {} };
+        let trial =
+            Trial::new(Setup { test, inputs, number: 0, clock, schedule }, Purpose::Discovery);
+        let mut driver = Driver::new(context, &caller, Clock::real(), trial, &root, None)?;
+        driver.run_setup(command, progress)
+    })
+}

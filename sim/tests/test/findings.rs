@@ -1,0 +1,60 @@
+//! The place of a finding, accepted findings, and the liveness probe, with `service.py`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::directory;
+use super::verdicts::{expect, run};
+
+const SERVICE: &str = include_str!("service.py");
+const FAILED_SEND: &str = "[[test.fault]]\naction = 'server-error'\nprocess = 'service'\n\
+    when = 'before'\nrequest = 'Produce'\ntopic = 'invoices'\nafter-inputs = 5\n";
+
+/// Returns the place of the first line of the service that has some text.
+fn place_of(text: &str) -> String {
+    let index = SERVICE.lines().position(|line| line.contains(text)).expect(text);
+    format!("service.py:{}", index + 1)
+}
+
+fn project(name: &str) -> PathBuf {
+    let directory = directory(name);
+    fs::create_dir(directory.join(".git")).expect("the directory is writable");
+    fs::write(directory.join("service.py"), SERVICE).expect("the file is writable");
+    directory
+}
+
+fn replay(directory: &Path, mode: &str, keys: &str) -> (Option<i32>, String) {
+    let python =
+        Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-tools/venv/bin/python");
+    let file = format!(
+        "[test]\ncommand = [{python:?}, 'service.py', '{mode}']\ninput = 'orders'\n\
+         output = 'invoices'\ncount = 20\nreruns = 1\n{keys}\n{FAILED_SEND}"
+    );
+    fs::write(directory.join("test.toml"), file).expect("the file is writable");
+    run(directory, &["test", "--replay", "test.toml"])
+}
+
+#[test]
+#[ignore = "slow"]
+fn only_the_accepted_place_is_tolerated() {
+    let directory = project("accept");
+    let place = place_of("raise RuntimeError");
+    let output =
+        expect(replay(&directory, "logs", ""), 1, &format!("{place}, from the logged error"));
+    let offered = output.lines().map(str::trim).skip_while(|line| *line != "[[test.accept]]");
+    let entry = Vec::from_iter(offered.take(5)).join("\n");
+    expect(replay(&directory, "logs", &entry), 2, "reason");
+    let entry = entry.replace("reason = \"\"", "reason = 'known'");
+    expect(replay(&directory, "logs", &entry), 0, "accepted:");
+    expect(replay(&directory, "logs", &entry.replace(&place, "service.py:1")), 1, "violated");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_hang_has_a_place_unless_the_probe_ends_it() {
+    let directory = project("liveness");
+    let probe = "liveness = 'GET /health'";
+    expect(replay(&directory, "stops", probe), 0, "held");
+    let blocked = format!("{}, where a thread is blocked", place_of("time.sleep"));
+    expect(replay(&directory, "hangs", probe), 1, &blocked);
+}
