@@ -26,7 +26,8 @@ pub static POSTGRES: Product = Product {
         "postgres-database",
     ],
     variables: VARIABLES,
-    removed_variables: &["PGHOSTADDR", "PGSERVICE"],
+    // Go's lib/pq refuses to connect if PGGSSENCMODE has any value.
+    removed_variables: &["PGGSSENCMODE", "PGHOSTADDR", "PGSERVICE"],
     ..Product::new(&seedlog_catalog::stores::POSTGRES, prepare)
 };
 
@@ -61,7 +62,7 @@ const VARIABLES: &[Variable] = &[
             "QUARKUS_DATASOURCE_PASSWORD",
         ],
     },
-    Variable { value: "disable", names: &["PGSSLMODE", "PGGSSENCMODE"] },
+    Variable { value: "disable", names: &["PGSSLMODE"] },
 ];
 
 fn prepare(settings: &Settings) -> Result<Box<dyn Store>, StoreError> {

@@ -9,20 +9,28 @@ const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
 const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
 const MAX_BYTES: usize = 256 << 20;
 
-/// A stream that is still being written ends with an error, after the data that is complete.
-fn decompress(decoder: impl Read) -> Option<Vec<u8>> {
+fn decompress(decoder: impl Read, is_complete: bool) -> Option<Vec<u8>> {
     let mut plain = Vec::new();
-    let _ = decoder.take(u64::try_from(MAX_BYTES + 1).ok()?).read_to_end(&mut plain);
-    (plain.len() <= MAX_BYTES).then_some(plain)
+    let result = decoder.take(u64::try_from(MAX_BYTES + 1).ok()?).read_to_end(&mut plain);
+    (plain.len() <= MAX_BYTES && (result.is_ok() || !is_complete)).then_some(plain)
 }
 
 /// Returns the elements of a JSON array, a whole JSON document, or else the lines of a text.
 /// It may be compressed with gzip or zstd. Returns `None` for any other format.
 pub fn records_in(content: &[u8]) -> Option<Vec<Vec<u8>>> {
+    split(content, true)
+}
+
+/// Does the same for the start of a stream that is still being written.
+pub fn records_so_far(content: &[u8]) -> Option<Vec<Vec<u8>>> {
+    split(content, false)
+}
+
+fn split(content: &[u8], is_complete: bool) -> Option<Vec<Vec<u8>>> {
     let plain = if content.starts_with(GZIP_MAGIC) {
-        &decompress(MultiGzDecoder::new(content))?
+        &decompress(MultiGzDecoder::new(content), is_complete)?
     } else if content.starts_with(ZSTD_MAGIC) {
-        &decompress(zstd::Decoder::new(content).ok()?)?
+        &decompress(zstd::Decoder::new(content).ok()?, is_complete)?
     } else {
         content
     };
@@ -50,11 +58,13 @@ mod tests {
     fn text_is_read_in_each_form() {
         let expected = Some(vec![br#"{"a":1}"#.to_vec(), br#"{"a":2}"#.to_vec()]);
         let lines = &b"{\"a\":1}\r\n{\"a\":2}\n"[..];
-        let gzip = decompress(GzEncoder::new(lines, flate2::Compression::fast())).unwrap();
+        let gzip = decompress(GzEncoder::new(lines, flate2::Compression::fast()), true).unwrap();
         let zstd = zstd::encode_all(lines, 1).unwrap();
         for content in [lines, &gzip, &zstd, b"[{\"a\": 1},\n {\"a\": 2}]"] {
             assert_eq!(records_in(content), expected);
         }
+        let truncated = &gzip[..gzip.len() - 4];
+        assert_eq!([records_in(truncated), records_so_far(truncated)], [None, expected]);
         assert_eq!(records_in(b"PAR1\x15\x04731900000"), None);
     }
 }

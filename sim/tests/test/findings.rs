@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use serde_json::Value;
+
 use super::directory;
 use super::verdicts::{expect, run};
 
@@ -39,10 +41,11 @@ fn replay(directory: &Path, mode: &str, keys: &str) -> (Option<i32>, String) {
 fn only_the_accepted_place_is_tolerated() {
     let directory = project("accept");
     let place = place_of("raise RuntimeError");
-    let output =
-        expect(replay(&directory, "logs", ""), 1, &format!("{place}, from the logged error"));
-    let offered = output.lines().map(str::trim).skip_while(|line| *line != "[[test.accept]]");
-    let entry = Vec::from_iter(offered.take(5)).join("\n");
+    expect(replay(&directory, "logs", ""), 1, &format!("{place}, from the logged error"));
+    let (_, output) = run(&directory, &["test", "--replay", "test.toml", "--json"]);
+    let report: Value =
+        serde_json::from_str(output.lines().next().expect("it reports")).expect("JSON");
+    let entry = report["accept"].as_str().expect("it offers an entry").to_owned();
     expect(replay(&directory, "logs", &entry), 2, "reason");
     let entry = entry.replace("reason = \"\"", "reason = 'known'");
     expect(replay(&directory, "logs", &entry), 0, "accepted:");

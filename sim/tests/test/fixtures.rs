@@ -10,9 +10,9 @@ use super::{finish, start};
 fn try_shows_the_effects_and_the_errors_of_one_input() {
     let directory = project("try");
     let result = run(&directory, &["test", "--try", "--", "sh", "billing", "throws"]);
-    let output = expect(result, 0, "input 731900000 in orders");
+    let output = expect(result, 0, "input 731900001 in orders");
     for text in ["topic invoices", "ERROR cannot store", "billing-1.log", "no verdict"] {
-        assert!(output.contains(text) && !output.contains("731900001"), "{output}");
+        assert!(output.contains(text) && !output.contains("731900002"), "{output}");
     }
     expect(
         run(&directory, &["test", "--try", "--", "echo ERROR no config; false"]),

@@ -102,9 +102,10 @@ fn a_failed_check_differs_from_one_that_cannot_run() {
 #[test]
 fn a_file_with_tokens_is_an_output_unless_it_is_waived() {
     let directory = project("files");
-    let judged = test_one_kill(&directory, &[], &["appends", "{dir}/ledger"]);
-    expect(judged, 0, "file {dir}/ledger by tokens");
-    let mode = ["appends", "ledger"];
+    let mode = ["appends", "{dir}/ledger"];
+    expect(test_one_kill(&directory, &["--output-file", mode[1]], &mode), 0, "as the sink");
+    let wrong = ["--output-file", "{dir}/ledger#orders"];
+    expect(test_one_kill(&directory, &wrong, &mode), 3, "check output-file");
     expect(test_one_kill(&directory, &[], &mode), 3, "--ignore-file");
     expect(test_one_kill(&directory, &["--ignore-file", mode[1]], &mode), 0, "held");
 }

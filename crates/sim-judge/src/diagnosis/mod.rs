@@ -82,6 +82,8 @@ pub struct Diagnosis {
     pub count: u64,
     /// The input that the timeline follows.
     pub input: Option<usize>,
+    /// The outputs in which that input has the problem.
+    pub outputs: Vec<String>,
     pub timeline: Vec<Fact>,
     pub cause: Cause,
     /// The cause in words.
@@ -113,6 +115,7 @@ impl Diagnosis {
             violation,
             summary: format!("without faults, {summary}"),
             count: 0,
+            outputs: Vec::new(),
             input: None,
             timeline,
             cause,
@@ -380,6 +383,7 @@ pub fn diagnose_input(
             Violation::Claim(kind) => judgment.count(kind),
         },
         input,
+        outputs: problem.map(|problem| evidence.harmed_outputs(problem)).unwrap_or_default(),
         timeline,
         cause,
         explanation: explanation

@@ -72,7 +72,7 @@ impl Entity<'_> {
         {
             return None;
         }
-        let is_late = |input: &usize| lag.is_lag_of(&history.inputs[*input].partition);
+        let is_late = |input: &usize| history.inputs[*input].partition.lags_in(lag);
         self.inputs.iter().filter(|input| is_late(input)).find_map(|&late| {
             let arrival = first_fetch(history, late)?;
             let mut others = self

@@ -32,7 +32,6 @@ pub use self::parse::InvalidFault;
 pub use self::records::RecordFault;
 pub use self::state::{InputState, Written};
 use crate::call::{Operation, Protocol};
-use crate::history::Partition;
 
 /// The requests that move records or offsets, the most promising first.
 pub const DATA_APIS: [Api; 5] =
@@ -223,13 +222,6 @@ pub enum When {
 }
 
 impl Fault {
-    /// Returns whether it makes the records of a partition late.
-    pub fn is_lag_of(&self, partition: &Partition) -> bool {
-        self.action == Action::Lag
-            && self.topic.as_deref() == Some(&*partition.topic)
-            && self.partition.is_none_or(|index| index == partition.index)
-    }
-
     pub fn new(action: Action, process: &str, when: When, request: impl Into<Target>) -> Fault {
         Fault {
             action,

@@ -44,7 +44,7 @@ pub use self::system::{Check, DirectServer, WrittenFile};
 pub use self::topics::{TopicRequests, TopicTraffic, Turn};
 use crate::call::{Access, Call, Operation, TableName};
 pub use crate::event::{Event, EventKind};
-use crate::fault::Action;
+use crate::fault::{Action, Fault};
 pub use crate::fields::{Field, Fields};
 use crate::history::lineage::Lineage;
 use crate::instance::Instance;
@@ -55,6 +55,15 @@ use crate::tokens::token;
 pub struct Partition {
     pub topic: TopicName,
     pub index: i32,
+}
+
+impl Partition {
+    /// Returns whether a fault makes its records late.
+    pub fn lags_in(&self, fault: &Fault) -> bool {
+        fault.action == Action::Lag
+            && fault.topic.as_deref() == Some(&*self.topic)
+            && fault.partition.is_none_or(|index| index == self.index)
+    }
 }
 
 impl Display for Partition {

@@ -32,6 +32,8 @@ pub enum Method {
     /// Each row must end with its last input.
     LatestRows,
     Check,
+    /// It is a file that the test reads.
+    Sink,
     /// The invariant with this name reads it, and nothing else judges it.
     Invariant(String),
     /// Copies of a step differ in it. An invariant may judge that.
@@ -144,6 +146,7 @@ impl Status {
             Status::Judged(Method::Alternative) => "as a part of an outcome that one-of accepts",
             Status::Exempt(Exemption::Prepared) => "as data that only the steps write",
             Status::Judged(Method::ForeignKey) => "by the foreign keys of judged rows",
+            Status::Judged(Method::Sink) => "by tokens, as the sink",
             Status::Judged(Method::Check) => "only as far as --check reads it",
             Status::Judged(Method::Diversion) => "as a place for failed or retried inputs",
             Status::Judged(Method::DespiteExtraWrites(writes)) => {

@@ -341,7 +341,7 @@ impl<'a> Survey<'a> {
             let status = if self.scope.has_check() {
                 Status::Judged(Method::Check)
             } else if self.scope.is_output_file(path) {
-                Status::Judged(Method::Tokens)
+                Status::Judged(Method::Sink)
             } else if self.is_state_store(path) {
                 Status::Judged(Method::LaterOutputs)
             } else {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use seedlog_catalog::stores::S3;
+
 use super::{Survey, Write};
 use crate::call::{Access, Call, Operation, TableName};
 use crate::claim::Kind;
@@ -93,6 +95,13 @@ impl Survey<'_> {
             Some(Role::Prepared) => Status::Exempt(Exemption::Prepared),
             Some(Role::State) if self.baseline.model.latest.contains_key(name) => {
                 self.latest_rows(name)
+            }
+            // A request for each input does not show that its object still exists.
+            Some(Role::State)
+                if *TableName::parse(name).product == S3
+                    && self.method_for_totals(name).is_none() =>
+            {
+                Status::Unknown(Gap::NoInput)
             }
             Some(Role::State | Role::Sink) => self.totals(name),
             None if is_new

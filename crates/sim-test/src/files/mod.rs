@@ -98,8 +98,13 @@ fn label(path: &Path, roots: &[Root<'_>]) -> String {
     let mut label = String::new();
     for part in text.split_inclusive(|character: char| !character.is_alphanumeric()) {
         let separator = part.trim_start_matches(char::is_alphanumeric);
+        let word = &part[..part.len() - separator.len()];
+        let is_part_of_uuid = word.bytes().all(|byte| byte.is_ascii_hexdigit())
+            && (word.len() >= 8 || (word.len() == 4 && label.ends_with("*-")));
         // A name such as `sqlite3` is not generated.
-        if part.starts_with(char::is_numeric) || part.matches(char::is_numeric).count() > 1 {
+        let has_number =
+            word.starts_with(char::is_numeric) || word.matches(char::is_numeric).count() > 1;
+        if has_number || is_part_of_uuid {
             label.push('*');
             label.push_str(separator);
         } else {
@@ -154,6 +159,7 @@ mod tests {
         for (path, expected) in [
             ("/data/shop.sqlite3-wal", "/data/shop.sqlite3"),
             ("/data/2027/part-a81f.json", "/data/*/part-*.json"),
+            ("/abcdefab-aa8f-4abc-abcd-abcdefabcde1.txt", "/*-*-*-*-*.txt"),
         ] {
             assert_eq!(label(Path::new(path), &[]), expected);
         }

@@ -8,11 +8,12 @@ use std::{fs, thread};
 use rusqlite::Connection;
 use rusqlite::types::ValueRef;
 use seedlog_sim_judge::tokens::Finder;
-use seedlog_stores::{StoreError, StoreErrorKind, records_in};
+use seedlog_stores::{StoreError, StoreErrorKind, records_so_far};
 
 use super::{Root, files_in, label};
 use crate::history::History;
 use crate::process::Parameters;
+use crate::rules::Rule;
 use crate::scope::{Subject, matches_pattern};
 use crate::sink::Snapshot;
 use crate::spec::Test;
@@ -53,14 +54,14 @@ fn tokens_in_tables(database: &Path, finder: &Finder) -> rusqlite::Result<Tokens
         let mut select = connection.prepare(&sql)?;
         let columns = select.column_count();
         let mut rows = select.query([])?;
-        let inputs = tokens.entry(name).or_default();
         while let Some(row) = rows.next()? {
             let values = (0..columns).filter_map(|column| match row.get_ref_unwrap(column) {
                 ValueRef::Text(bytes) | ValueRef::Blob(bytes) => Some(bytes.to_vec()),
                 ValueRef::Integer(number) => Some(number.to_string().into()),
                 ValueRef::Real(_) | ValueRef::Null => None,
             });
-            inputs.extend(finder.in_values(&Vec::from_iter(values)));
+            let inputs = finder.in_values(&Vec::from_iter(values));
+            tokens.entry(name.clone()).or_default().extend(inputs);
         }
     }
     Ok(tokens)
@@ -100,7 +101,7 @@ impl<'a> OutputFiles<'a> {
     }
 
     /// Returns the files and tables that have every input of a run without faults. A file is left
-    /// out if a table has only some, as a checkpoint or a cache does.
+    /// out if any table has fewer, as a checkpoint, a cache or a total does.
     pub fn find(
         test: &Test,
         parameters: &Parameters,
@@ -112,6 +113,8 @@ impl<'a> OutputFiles<'a> {
         let read = traces.filter(|(_, trace)| !trace.fetches.is_empty() || trace.is_accepted());
         let read = BTreeSet::from_iter(read.map(|(input, _)| input));
         let mut files = OutputFiles::new(&[], parameters, finder);
+        let has_other_outputs =
+            history.inputs.iter().any(|trace| trace.has_rows() || trace.outputs().next().is_some());
         let mut found = Vec::new();
         for (label, file) in history.files.iter().filter(|_| read.len() > 1) {
             let is_candidate = file.has_tokens
@@ -120,8 +123,14 @@ impl<'a> OutputFiles<'a> {
             let Some(Ok(mut tables)) = is_candidate.then(|| files.tokens_in(label)) else {
                 continue;
             };
-            tables.retain(|_, inputs| !inputs.is_empty());
-            if tables.values().all(|inputs| read.is_subset(&inputs.iter().copied().collect())) {
+            tables.retain(|name, _| {
+                !name.starts_with("sqlite_") && !Rule::FrameworkTable.matches(name)
+            });
+            // Beside another output, a text file may as well be a trace for debugging.
+            let may_be_trace = tables.contains_key("") && has_other_outputs;
+            if !may_be_trace
+                && tables.values().all(|inputs| read.is_subset(&inputs.iter().copied().collect()))
+            {
                 let name = |table| format!("{label}#{table}").trim_end_matches('#').to_owned();
                 found.extend(tables.keys().map(name));
             }
@@ -177,7 +186,7 @@ impl<'a> OutputFiles<'a> {
         let tokens = if content.starts_with(SQLITE_MAGIC) {
             self.read_database(path, label, &mut bytes)?
         } else {
-            let records = records_in(content).unwrap_or_default();
+            let records = records_so_far(content).unwrap_or_default();
             let inputs = records.iter().flat_map(|record| self.finder.in_values([record]));
             Tokens::from([(String::new(), inputs.collect())])
         };

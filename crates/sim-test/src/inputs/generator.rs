@@ -26,8 +26,8 @@ pub enum GeneratorError {
     #[error(transparent)]
     Dialog(#[from] DialogError),
     #[error(
-        "its response is invalid: {0}; print one line such as {{\"value-base64\":\"gA==\"}} for each \
-         line of input, and everything else to stderr"
+        "its response is invalid: {0}; print one line such as {{\"value\":\"text\"}} for each line \
+         of input, and everything else to stderr"
     )]
     Json(#[from] serde_json::Error),
     #[error("its response has invalid Base64: {0}")]

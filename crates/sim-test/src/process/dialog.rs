@@ -22,6 +22,10 @@ pub enum DialogError {
     Ended(String),
     #[error("it did not respond within {0} s; print one line for each line of input, and flush it")]
     TimedOut(u64),
+    #[error("it printed several lines for one request; print everything else to stderr")]
+    ExtraLine,
+    #[error("it printed a line of more than 1 MiB; make the record smaller")]
+    LongLine,
     #[error("it was interrupted")]
     Interrupted,
 }
@@ -84,9 +88,10 @@ impl Dialog {
         if let Some(failure) = &self.failure {
             return Err(failure.clone());
         }
+        let has_extra_line = self.lines.try_recv().is_ok();
         // If it has ended, the read shows that.
         let _ = self.stdin.write_all(format!("{line}\n").as_bytes());
-        let response = self.receive();
+        let response = if has_extra_line { Err(DialogError::ExtraLine) } else { self.receive() };
         self.timeout = COMMAND_TIMEOUT;
         self.failure = response.as_ref().err().cloned();
         response
@@ -96,6 +101,9 @@ impl Dialog {
         let deadline = Instant::now() + self.timeout;
         while !(self.is_interrupted)() {
             match self.lines.recv_timeout(POLL_INTERVAL) {
+                Ok(line) if line.len().try_into().is_ok_and(|length: u64| length >= MAX_LINE) => {
+                    return Err(DialogError::LongLine);
+                }
                 Ok(line) => return Ok(line),
                 Err(RecvTimeoutError::Disconnected) => {
                     thread::sleep(LOG_TIME);

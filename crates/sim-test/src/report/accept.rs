@@ -7,7 +7,7 @@ use crate::spec::Accepted;
 
 pub fn entry_for(Finding { diagnosis, trial, faults, reruns, .. }: &Finding) -> Option<Accepted> {
     let place = TrialLog::new(trial).place_for(diagnosis.input?);
-    Accepted::of(diagnosis.cause, place.as_ref(), faults)
+    Accepted::of(diagnosis, place.as_ref(), faults)
         .filter(|_| is_acceptable(diagnosis.violation) && reruns.reproduced > 0)
 }
 

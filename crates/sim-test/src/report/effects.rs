@@ -8,9 +8,9 @@ use seedlog_sim_run::delivery::counted;
 use serde_json::{Value, json};
 
 use super::{Row, rows_text};
-use crate::call::{Call, CallError, Protocol};
+use crate::call::{Access, Call, CallError, Protocol};
 use crate::code::TrialLog;
-use crate::history::{Destination, EventKind, History};
+use crate::history::{Destination, EventKind, History, Trace};
 use crate::inputs::{Inputs, token};
 use crate::obstacle::Obstacle;
 use crate::spec::Test;
@@ -162,7 +162,8 @@ fn summary(
     let history = &trial.history;
     let start = history.inputs.iter().map(|trace| trace.written).min().unwrap_or(Instant::FAR);
     let mut rows = Vec::new();
-    for operation in &history.database.empty_polls {
+    let polls = history.database.empty_polls.iter();
+    for operation in polls.filter(|operation| operation.access == Access::Read) {
         rows.push(("empty", format!("{} {operation} found nothing", operation.dependency)));
     }
     for (path, _) in
@@ -202,9 +203,7 @@ impl Effects {
             let time = trace.written..end;
             let mut effects = with_token(history, input);
             effects.extend(log.errors_in(&time, Some(input)).into_iter().map(of_error));
-            let is_sent = |trace: &crate::history::Trace| {
-                !trace.records.is_empty() || trace.submission.is_some()
-            };
+            let is_sent = |trace: &Trace| !trace.records.is_empty() || trace.submission.is_some();
             let mut later = traces[input + 1..].iter().filter(|other| is_sent(other));
             if is_sent(trace) && later.all(|other| other.written != trace.written) {
                 effects.extend(without_token(history, &log, &time));

@@ -213,6 +213,12 @@ impl Outcome {
         );
         outcome.place = code.place;
         outcome.rows.extend(code.rows);
+        if !test.output_files.is_empty() {
+            let files = test.output_files.join(", ");
+            outcome
+                .rows
+                .push(("sink", format!("{files}; if that is no output, pass --ignore-file")));
+        }
         let library = library.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
         outcome.rows.extend(
             diagnosis

@@ -18,6 +18,8 @@ pub struct Settings {
     pub skip: Vec<String>,
     #[serde(default)]
     pub accepted: Vec<Accepted>,
+    #[serde(default)]
+    pub output_files: Vec<String>,
     /// Whether the user has a test file, to which an entry of `accept` can be added.
     #[serde(default)]
     pub has_file: bool,
@@ -50,6 +52,7 @@ impl Settings {
             names_classes: test.names_classes(),
             skip: test.options.skip.clone(),
             accepted: test.options.accept.clone(),
+            output_files: test.options.output_file.clone(),
             has_file: test.has_file && test.spec.fault.is_none(),
             shard: test.shard,
             keep_going: test.options.keep_going,

@@ -43,12 +43,16 @@ impl Acceptance {
         let log = TrialLog::new(trial);
         let affected = affected_inputs(baseline, &trial.history, judgment, kind);
         let places = Vec::from_iter(affected.iter().map(|affected| log.place_for(affected.input)));
-        for (affected, place) in affected.iter().zip(&places) {
+        let all = affected.iter().zip(&places);
+        for (affected, place) in all.clone() {
             let round = round_at(&trial.rounds, affected.at).max(*round);
             let faults = trial.faults_in(round..=round);
             // One logged error may stand for a batch, and a long log is cut.
-            let place = place.as_ref().or_else(|| places.iter().flatten().next());
-            match accepted.iter().position(|entry| entry.matches(affected.cause, place, &faults)) {
+            let mut alike = all.clone().filter(|(other, _)| {
+                other.outputs == affected.outputs && other.cause == affected.cause
+            });
+            let place = place.as_ref().or_else(|| alike.find_map(|(_, place)| place.as_ref()));
+            match accepted.iter().position(|entry| entry.matches(affected, place, &faults)) {
                 Some(index) => _ = acceptance.entries.insert(index),
                 None => _ = acceptance.other_input.get_or_insert(affected.input),
             }

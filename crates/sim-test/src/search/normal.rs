@@ -21,6 +21,7 @@ use crate::clock::ClockKind;
 use crate::coverage::Example;
 use crate::dependency::postgres_server;
 use crate::fault_free::expects_fixed_inputs;
+use crate::history::Destination;
 use crate::obstacle::{Failure, instance_conflict, unused_dependency};
 use crate::rules::names::may_have_state;
 use crate::spec::{Test, Transport};
@@ -78,6 +79,9 @@ fn untestable_reason(test: &Test, baseline: &Baseline, run: &Finished) -> Option
         return Some(Failure::Rejected(format!("no offset was committed, and {error}")));
     } else if let Some(unused) = unused_dependency(test, run) {
         return Some(Failure::Untestable(unused.to_string()));
+    } else if !test.options.output_file.is_empty() && baseline.total(&Destination::Sink) == 0 {
+        let names = test.options.output_file.join(" and ");
+        return Some(Failure::Untestable(format!("no input reached {names}; check output-file")));
     } else if has_table
         && !matches!(test.transport, Transport::Command(_))
         && !calls.any(Call::has_effect)

@@ -8,7 +8,7 @@ use strum::VariantArray as _;
 
 use super::one_or_many;
 use crate::code::Place;
-use crate::diagnosis::Cause;
+use crate::diagnosis::{AffectedInput, Cause, Diagnosis};
 use crate::fault::{Action, Class, Fault, main_fault};
 use crate::search::skippable_names;
 
@@ -18,6 +18,9 @@ pub struct Accepted {
     cause: String,
     /// A file, with or without a line.
     place: Option<String>,
+    /// The outputs that may be affected, as the report names them. Without any, all may be.
+    #[serde(default, deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    output: Vec<String>,
     /// The call that the fault hits, such as `INSERT payments`.
     call: Option<String>,
     /// Kinds or classes of faults.
@@ -41,11 +44,12 @@ pub enum InvalidEntry {
 
 impl Accepted {
     /// Returns the entry for a finding, without a reason. It needs a fault.
-    pub fn of(cause: Cause, place: Option<&Place>, faults: &[Fault]) -> Option<Accepted> {
+    pub fn of(diagnosis: &Diagnosis, place: Option<&Place>, faults: &[Fault]) -> Option<Accepted> {
         let fault = main_fault(faults)?;
         let call = fault.call.as_ref().filter(|_| place.is_none());
         Some(Accepted {
-            cause: cause.id().into(),
+            cause: diagnosis.cause.id().into(),
+            output: diagnosis.outputs.clone(),
             place: place.map(Place::to_string),
             call: call.map(|point| point.operation.clone()),
             fault: vec![fault.action.name().into()],
@@ -82,12 +86,22 @@ impl Accepted {
     }
 
     /// An entry without a place matches only a failure without one.
-    pub fn matches(&self, cause: Cause, place: Option<&Place>, faults: &[Fault]) -> bool {
+    pub fn matches(
+        &self,
+        affected: &AffectedInput,
+        place: Option<&Place>,
+        faults: &[Fault],
+    ) -> bool {
         let is_same_place = match (&self.place, place) {
             (Some(given), Some(place)) => *given == place.file || *given == place.to_string(),
             (given, place) => given.is_none() && place.is_none(),
         };
-        self.cause == cause.id() && is_same_place && self.matches_faults(faults)
+        let has_outputs = self.output.is_empty()
+            || affected.outputs.iter().all(|output| self.output.contains(output));
+        self.cause == affected.cause.id()
+            && has_outputs
+            && is_same_place
+            && self.matches_faults(faults)
     }
 
     pub fn to_toml(&self) -> String {

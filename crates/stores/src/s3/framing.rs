@@ -14,7 +14,7 @@ use super::buckets::{Buckets, Outcome};
 use super::request::{Action, S3Request};
 use super::response::ApiError;
 use crate::pattern;
-use crate::records::records_in;
+use crate::records::records_so_far;
 
 pub struct S3Framing {
     pub buckets: Mutex<Buckets>,
@@ -69,7 +69,7 @@ impl Connection<'_> {
             | Action::UploadPartCopy(..)
             | Action::AbortMultipartUpload => on_object(Verb::Select, Vec::new()),
             Action::UploadPart(_) => {
-                on_object(Verb::Select, records_in(&request.body).unwrap_or_default())
+                on_object(Verb::Select, records_so_far(&request.body).unwrap_or_default())
             }
             Action::PutObject | Action::CopyObject(_) | Action::CompleteMultipartUpload(_) => {
                 let object =

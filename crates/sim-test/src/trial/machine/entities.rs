@@ -304,11 +304,7 @@ impl<'a> App<'a> {
         let is_record = matches!(next.action, StepAction::Record);
         let is_overtaken = |trace: &Trace| {
             is_record
-                && self
-                    .records
-                    .lag
-                    .as_ref()
-                    .is_some_and(|lag| lag.fault.is_lag_of(&trace.partition))
+                && self.records.lag.as_ref().is_some_and(|lag| trace.partition.lags_in(&lag.fault))
         };
         if !traces.is_empty() && traces.iter().all(is_overtaken) {
             return true;

@@ -191,7 +191,7 @@ impl App<'_> {
         self.add_extra_records(&records);
         if let Some(mut lag) = self.records.lag.take() {
             let late = Vec::from_iter(
-                records.extract_if(.., |record| lag.fault.is_lag_of(&record.partition)),
+                records.extract_if(.., |record| record.partition.lags_in(&lag.fault)),
             );
             lag.withheld.extend(late);
             self.records.lag = Some(lag);
