@@ -200,6 +200,7 @@ impl Facts<'_> {
             .or_else(|| self.failing_check())
             .or_else(|| self.http_input())
             .or_else(|| self.unreachable_server())
+            .or_else(|| self.unread_file())
             .or_else(|| self.other_topic())
             .or_else(|| self.unused_server())
             .or_else(|| self.out_of_time())
@@ -211,6 +212,17 @@ impl Facts<'_> {
         let is_unstarted =
             self.run.history.events.is_empty() && matches!(self.run.end, End::Stalled(_));
         (is_unstarted && self.test.spec.check.is_some()).then(|| self.shared_state(None))
+    }
+
+    fn unread_file(&self) -> Option<Advice> {
+        let history = &self.run.history;
+        let has_outputs =
+            history.inputs.iter().any(|trace| trace.has_rows() || trace.outputs().next().is_some());
+        let (path, _) = history.files.iter().find(|(path, file)| {
+            path.starts_with("{dir}/") && file.has_tokens && !file.is_log(path)
+        })?;
+        let step = self.given.suggest("if that file is its output", "output-file", path);
+        Some(ObstacleKind::NoToken.with(step.filter(|_| !has_outputs && !self.test.has_sink())?))
     }
 
     fn failing_check(&self) -> Option<Advice> {
