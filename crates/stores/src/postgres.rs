@@ -1,5 +1,6 @@
 //! PostgreSQL. Its server is in `seedlog_postgres`, and its framing in `seedlog_proxy`.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -128,6 +129,10 @@ impl Reader for Trial {
 }
 
 impl TrialStore for Trial {
+    fn into_any(self: Box<Self>) -> Option<Box<dyn Any>> {
+        Some(self)
+    }
+
     fn framing(&self) -> Arc<dyn Framing> {
         let address = self.database.address();
         Upstream::Postgres { address, database: self.database.name().into() }.into_framing()

@@ -58,7 +58,9 @@ pub trait Store: Send + Sync {
     fn start_trial(&self, clock: &Clock) -> Result<Box<dyn TrialStore>, StoreError>;
 
     /// Stops one of its servers, and makes that server's data the start of all later trials.
-    fn keep(&mut self, trial: Box<dyn TrialStore>) -> Result<(), StoreError>;
+    fn keep(&mut self, _trial: Box<dyn TrialStore>) -> Result<(), StoreError> {
+        Err(StoreError::new(StoreErrorKind::Unsupported, "this store cannot keep a trial's data"))
+    }
 
     /// Returns the PostgreSQL server, which may be the user's own and then needs protection.
     fn postgres(&self) -> Option<&Server> {
@@ -72,11 +74,16 @@ pub type Placeholders = Box<dyn Fn(SocketAddr) -> BTreeMap<&'static str, String>
 /// The server of one trial. Dropping it stops the server, and removes its data.
 ///
 /// Its `read` runs on a thread that the clock tracks.
-pub trait TrialStore: Any + Reader + Send {
+pub trait TrialStore: Reader + Send {
     /// Is called once. All proxies of the trial share the result, and each instance has a proxy.
     fn framing(&self) -> Arc<dyn Framing>;
 
     fn placeholders(&self) -> Placeholders;
+
+    /// Returns itself, if its store has [`Store::keep`].
+    fn into_any(self: Box<Self>) -> Option<Box<dyn Any>> {
+        None
+    }
 
     /// Returns whether a client needs a password.
     fn checks_logins(&self) -> bool {
@@ -132,8 +139,7 @@ pub trait TrialStore: Any + Reader + Send {
 
 /// Returns the server that a store has started itself.
 pub(crate) fn own_server<T: Any>(trial: Box<dyn TrialStore>) -> Box<T> {
-    let trial: Box<dyn Any> = trial;
-    trial.downcast().expect("a store gets back its own server")
+    trial.into_any().and_then(|any| any.downcast().ok()).expect("a store gets back its own server")
 }
 
 /// What is known about the tables of a trial, besides their rows.

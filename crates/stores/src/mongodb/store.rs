@@ -1,5 +1,6 @@
 //! Prepares the data once, and starts a server with a copy of it for each trial.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
@@ -104,6 +105,10 @@ impl Reader for TrialServer {
 }
 
 impl TrialStore for TrialServer {
+    fn into_any(self: Box<Self>) -> Option<Box<dyn Any>> {
+        Some(self)
+    }
+
     fn framing(&self) -> Arc<dyn Framing> {
         Arc::new(MongoFraming::new(address(&self.data), self.databases.clone()))
     }

@@ -1,5 +1,6 @@
 //! Prepares a data directory once, and starts a server with a copy of it for each trial.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs;
@@ -145,6 +146,10 @@ impl Reader for TrialServer {
 }
 
 impl TrialStore for TrialServer {
+    fn into_any(self: Box<Self>) -> Option<Box<dyn Any>> {
+        Some(self)
+    }
+
     fn framing(&self) -> Arc<dyn Framing> {
         self.databases.clone()
     }

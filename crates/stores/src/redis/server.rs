@@ -1,5 +1,6 @@
 //! Starts a server for each trial, and runs the user's file of commands on it.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process;
@@ -269,6 +270,10 @@ impl RedisTrial {
 }
 
 impl TrialStore for RedisTrial {
+    fn into_any(self: Box<Self>) -> Option<Box<dyn Any>> {
+        Some(self)
+    }
+
     fn framing(&self) -> Arc<dyn Framing> {
         self.framing.clone()
     }

@@ -13,6 +13,7 @@ mod response;
 #[cfg(test)]
 mod tests;
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -62,6 +63,10 @@ impl Reader for Trial {
 }
 
 impl TrialStore for Trial {
+    fn into_any(self: Box<Self>) -> Option<Box<dyn Any>> {
+        Some(self)
+    }
+
     fn framing(&self) -> Arc<dyn Framing> {
         self.0.clone()
     }
