@@ -24,7 +24,7 @@ pub use mongodb::MONGODB;
 pub use mysql::MYSQL;
 pub use postgres::POSTGRES;
 pub use product::{ErrorCode, Idioms, Product, Site, Variable, Words};
-pub use records::records_so_far;
+pub use records::{decoder_for, records_so_far};
 pub use redis::REDIS;
 pub use s3::S3;
 pub use seedlog_postgres::{QueryError, ResultColumn, ResultSet, SqlSession, ValueKind};

@@ -1,6 +1,6 @@
 //! Divides the content of an object or a file into its records.
 
-use std::io::Read;
+use std::io::{BufRead, Read};
 
 use flate2::read::MultiGzDecoder;
 use serde_json::Value;
@@ -8,6 +8,18 @@ use serde_json::Value;
 const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
 const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
 const MAX_BYTES: usize = 256 << 20;
+
+/// Returns a decoder if a stream starts as gzip or zstd does.
+pub fn decoder_for<'a>(mut stream: impl BufRead + 'a) -> Option<Box<dyn Read + 'a>> {
+    let start = stream.fill_buf().ok()?;
+    if start.starts_with(GZIP_MAGIC) {
+        Some(Box::new(MultiGzDecoder::new(stream)))
+    } else if start.starts_with(ZSTD_MAGIC) {
+        Some(Box::new(zstd::Decoder::with_buffer(stream).ok()?))
+    } else {
+        None
+    }
+}
 
 fn decompress(decoder: impl Read, is_complete: bool) -> Option<Vec<u8>> {
     let mut plain = Vec::new();
@@ -27,12 +39,9 @@ pub fn records_so_far(content: &[u8]) -> Option<Vec<Vec<u8>>> {
 }
 
 fn split(content: &[u8], is_complete: bool) -> Option<Vec<Vec<u8>>> {
-    let plain = if content.starts_with(GZIP_MAGIC) {
-        &decompress(MultiGzDecoder::new(content), is_complete)?
-    } else if content.starts_with(ZSTD_MAGIC) {
-        &decompress(zstd::Decoder::new(content).ok()?, is_complete)?
-    } else {
-        content
+    let plain = match decoder_for(content) {
+        Some(decoder) => &decompress(decoder, is_complete)?,
+        None => content,
     };
     if plain.iter().any(|byte| byte.is_ascii_control() && !byte.is_ascii_whitespace()) {
         return None;

@@ -38,6 +38,8 @@ pub struct Planner<'a> {
     questions: Vec<Question>,
     /// The last run, unless an earlier one had more outputs.
     result: Discovery,
+    /// What has kept a run after the first from starting.
+    last_error: Option<FirstRunError>,
     runs: usize,
 }
 
@@ -55,6 +57,7 @@ impl<'a> Planner<'a> {
             declared: BTreeSet::new(),
             questions: Vec::new(),
             result: Discovery::default(),
+            last_error: None,
             runs: 0,
         };
         planner.unnamed = planner.topic_feed("");
@@ -155,7 +158,7 @@ impl<'a> Planner<'a> {
         } else if self.result.starts == 0 {
             return Err(error);
         }
-        self.result.failure = Some(error.to_string());
+        self.last_error = Some(error);
         Ok(false)
     }
 
@@ -261,6 +264,9 @@ impl<'a> Planner<'a> {
     /// Describes the last run if no input has had an output.
     pub fn failed_run(&self) -> Option<Effects> {
         let mut effects = (!self.works()).then(|| self.result.effects.clone())?;
+        if let Some(error) = &self.last_error {
+            effects.add_row("error", format!("a later run ended early: {error}"));
+        }
         let mut unset = self.setup.unset_variables();
         unset.retain(|name| !self.result.preset_variables.contains(&name.as_str()));
         if !unset.is_empty() {

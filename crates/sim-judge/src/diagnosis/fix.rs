@@ -46,8 +46,8 @@ const SEVERAL_RECORDS: &str = "store the ID of each input under a unique key, in
 const STALE_LEADER: &str =
     "after NOT_LEADER_OR_FOLLOWER, refresh the metadata and fetch from the new leader";
 
-const NO_FETCH_AFTER_VALIDATION: &str = "upgrade the client; after a leader election, it asked \
-    the new leader to validate its position, and never fetched from that partition again";
+const NO_FETCH_AFTER_VALIDATION: &str = "upgrade the client; after a leader election, it sent \
+    OffsetForLeaderEpoch, and never fetched from that partition again";
 const NO_FETCH_AFTER_REBALANCE: &str = "the consumer stays in its group, but has not fetched since \
     a rebalance; resume paused partitions when they are assigned again, or else upgrade the client";
 const IDLE_AFTER_FAILED_SEND: &str = "the work stopped at a failed send, and the process stayed \

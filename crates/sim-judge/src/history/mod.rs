@@ -540,6 +540,11 @@ impl Trace {
         self.row_times().next().is_some()
     }
 
+    /// Returns whether it has led to a row or to a record.
+    pub fn has_outputs(&self) -> bool {
+        self.has_rows() || self.outputs().next().is_some()
+    }
+
     /// Returns whether a destination had a row with its token that is gone.
     pub fn has_deleted_row(&self, destination: &Destination) -> bool {
         self.rows.get(destination).is_some_and(|rows| rows.max > rows.seen.len())

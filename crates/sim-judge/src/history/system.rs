@@ -51,6 +51,10 @@ impl WrittenFile {
         2 * self.lines_with_level > self.lines
             || (Rule::LogFile.matches(path) && self.lines > 2 * self.json_lines)
     }
+
+    pub fn may_be_output(&self, path: &str) -> bool {
+        self.has_tokens && !self.is_log(path)
+    }
 }
 
 /// Why the application could connect to a server without a proxy.

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use seedlog::time::Instant;
-use seedlog_sim_judge::tokens::{may_have_token, token};
+use seedlog_sim_judge::tokens::{entity_number, may_have_token, token};
 
 use super::{Place, frames, places_in};
 use crate::history::{EventKind, Name};
@@ -121,10 +121,20 @@ impl<'a> TrialLog<'a> {
         calls.chain(sends).collect()
     }
 
-    /// Returns the errors with the token of an input, or else the first after each failure.
-    fn errors_for(&self, input: usize) -> Vec<&Entry<'a>> {
+    /// Returns whether an error has the token of an input, or its entity and no other token.
+    fn is_about(&self, entry: &Entry<'_>, input: usize) -> bool {
         let token = token(input);
-        let named = self.errors.iter().filter(|entry| entry.has(|line| line.contains(&token)));
+        let history = &self.trial.history;
+        let entity = entity_number(history.entity_of(input).start).to_string();
+        entry.has(|line| line.contains(&token))
+            || (entry.has(|line| line.contains(&entity))
+                && !entry.has(may_have_token)
+                && entry.first().at >= history.inputs[input].written)
+    }
+
+    /// Returns the errors that name an input, or else the first after each failure.
+    fn errors_for(&self, input: usize) -> Vec<&Entry<'a>> {
+        let named = self.errors.iter().filter(|entry| self.is_about(entry, input));
         let mut errors = Vec::from_iter(named);
         if errors.iter().any(|entry| entry.place.is_some()) {
             return errors;
@@ -191,7 +201,7 @@ impl<'a> TrialLog<'a> {
         lines.dedup_by(|later, earlier| later.message == earlier.message);
         lines.truncate(MAX_ERRORS);
         let token = token(input);
-        let is_named = errors.iter().any(|entry| entry.has(|line| line.contains(&token)));
+        let is_named = errors.iter().any(|entry| self.is_about(entry, input));
         let mut others = self.trial.log.iter().filter(|note| !note.process.is_empty());
         let last = others.rfind(|note| !is_named && note.message.contains(&token));
         lines.extend(last.map(|note| {

@@ -8,6 +8,7 @@ use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use seedlog_sim_judge::tokens::{Finder, token_number};
+use seedlog_stores::decoder_for;
 
 pub use self::outputs::OutputFiles;
 use crate::history::WrittenFile;
@@ -18,8 +19,6 @@ const PART_BYTES: u32 = 512 << 10;
 const MAX_LINES: usize = 200;
 /// Runtimes unpack their native libraries.
 const PROGRAM_MAGIC: &[u8] = b"\x7fELF";
-const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
-const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
 /// Four bytes can equal a token by chance, but not this many of the first tokens.
 const MIN_INTEGERS: usize = 5;
 const FIRST_TOKENS: usize = 200;
@@ -32,13 +31,10 @@ fn read_parts(path: &Path) -> Option<Vec<u8>> {
     let limit = u64::from(PART_BYTES);
     let mut bytes = Vec::new();
     (&file).take(limit).read_to_end(&mut bytes).ok()?;
-    let mut plain = Vec::new();
-    // A compressed file that is still being written ends with an error.
-    if bytes.starts_with(GZIP_MAGIC) {
-        let _ = flate2::read::MultiGzDecoder::new(&bytes[..]).take(limit).read_to_end(&mut plain);
-        return Some(plain);
-    } else if bytes.starts_with(ZSTD_MAGIC) {
-        let _ = zstd::Decoder::new(&bytes[..]).ok()?.take(limit).read_to_end(&mut plain);
+    if let Some(decoder) = decoder_for(&bytes[..]) {
+        let mut plain = Vec::new();
+        // A compressed file that is still being written ends with an error.
+        let _ = decoder.take(limit).read_to_end(&mut plain);
         return Some(plain);
     }
     file.seek(SeekFrom::Start(size.saturating_sub(limit).max(limit))).ok()?;

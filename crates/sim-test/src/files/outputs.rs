@@ -113,13 +113,11 @@ impl<'a> OutputFiles<'a> {
         let read = traces.filter(|(_, trace)| !trace.fetches.is_empty() || trace.is_accepted());
         let read = BTreeSet::from_iter(read.map(|(input, _)| input));
         let mut files = OutputFiles::new(&[], parameters, finder);
-        let has_other_outputs =
-            history.inputs.iter().any(|trace| trace.has_rows() || trace.outputs().next().is_some());
+        let has_other_outputs = history.inputs.iter().any(|trace| trace.has_outputs());
+        let scope = test.judged_scope();
         let mut found = Vec::new();
         for (label, file) in history.files.iter().filter(|_| read.len() > 1) {
-            let is_candidate = file.has_tokens
-                && !file.is_log(label)
-                && !test.judged_scope().waives(&Subject::File(label.clone()));
+            let is_candidate = file.may_be_output(label) && !scope.waives(&Subject::File(label.clone()));
             let Some(Ok(mut tables)) = is_candidate.then(|| files.tokens_in(label)) else {
                 continue;
             };

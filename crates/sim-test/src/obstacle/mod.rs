@@ -216,11 +216,10 @@ impl Facts<'_> {
 
     fn unread_file(&self) -> Option<Advice> {
         let history = &self.run.history;
-        let has_outputs =
-            history.inputs.iter().any(|trace| trace.has_rows() || trace.outputs().next().is_some());
-        let (path, _) = history.files.iter().find(|(path, file)| {
-            path.starts_with("{dir}/") && file.has_tokens && !file.is_log(path)
-        })?;
+        let has_outputs = history.inputs.iter().any(|trace| trace.has_outputs());
+        let mut files = history.files.iter();
+        let (path, _) =
+            files.find(|(path, file)| path.starts_with("{dir}/") && file.may_be_output(path))?;
         let step = self.given.suggest("if that file is its output", "output-file", path);
         Some(ObstacleKind::NoToken.with(step.filter(|_| !has_outputs && !self.test.has_sink())?))
     }

@@ -167,7 +167,7 @@ fn summary(
         rows.push(("empty", format!("{} {operation} found nothing", operation.dependency)));
     }
     for (path, _) in
-        history.files.iter().filter(|(path, file)| file.has_tokens && !file.is_log(path))
+        history.files.iter().filter(|(path, file)| file.may_be_output(path))
     {
         rows.push(("file", format!("{path} has tokens")));
     }

@@ -3,8 +3,7 @@
 use std::sync::Mutex;
 use std::sync::atomic::AtomicUsize;
 
-use super::scheduler::{self, Jobs, Repetition};
-use super::{Console, SearchError, Undecided, advice, fallback, topic_names};
+use super::{Console, SearchError, Undecided, advice, fallback, scheduler, topic_names};
 use crate::clock::ClockKind;
 use crate::discovery::{FirstRun, Given, MAX_STARTS, Plan, TopicChoice};
 use crate::inputs::Inputs;
@@ -118,17 +117,14 @@ impl Runner<'_> {
             run_for_discovery(&context, is_aborted)
                 .map_err(|fatal| super::normal::search_error(&context, fatal))
         };
-        let work = Repetition::new(1, &self.console.is_interrupted, &trial);
-        let mut finished = None;
         let activity = if test.sends_one_of_each {
             "waiting for the effects of the inputs"
         } else {
             "discovering the topics of the application"
         };
-        let tick = || (self.console.progress)(activity);
-        scheduler::run(&work, Jobs::ONE, &mut |trial| finished = Some(trial), &tick)?;
+        let finished = scheduler::run_one(self.console, activity, &trial)?;
         self.starts += 1;
-        finished.ok_or(SearchError::Interrupted)
+        Ok(finished)
     }
 
     /// Tries inputs in another form or order, if the application has read some without a result.

@@ -3,8 +3,7 @@
 use std::cell::RefCell;
 
 use super::discover::{Discovered, discover};
-use super::scheduler::{self, Jobs, Repetition};
-use super::{Console, SearchError, advice, fallback, with_context};
+use super::{Console, SearchError, advice, fallback, scheduler, with_context};
 use crate::clock::ClockKind;
 use crate::discovery::Discovery;
 use crate::obstacle::{Failure, Obstacle};
@@ -49,7 +48,8 @@ fn run<T>(
 }
 
 fn obstacle(found: &Discovered) -> Option<Obstacle> {
-    let has_files = found.trial.history.files.values().any(|file| file.has_tokens);
+    let mut files = found.trial.history.files.iter();
+    let has_files = files.any(|(path, file)| file.may_be_output(path));
     let has_failed = !found.choice.is_usable || !found.run.has_outputs();
     let is_reported = has_failed && !(has_files && found.test.sends_one_of_each);
     is_reported.then(|| found.test.secrets.redact(found.obstacle()).into_inner())
@@ -81,11 +81,7 @@ fn try_steps(context: &Context<'_>, console: &Console<'_>) -> Result<Effects, Se
     let trial = |_: usize, is_aborted: &dyn Fn() -> bool| {
         Ok(run_without_faults(context, is_aborted, &|_| {})?)
     };
-    let work = Repetition::new(1, &console.is_interrupted, &trial);
-    let mut finished = None;
-    let tick = || (console.progress)("waiting for the effects of the steps");
-    scheduler::run(&work, Jobs::ONE, &mut |trial| finished = Some(trial), &tick)?;
-    let trial = finished.ok_or(SearchError::Interrupted)?;
+    let trial = scheduler::run_one(console, "waiting for the effects of the steps", &trial)?;
     let obstacle = (trial.end != End::Settled)
         .then(|| advice::obstacle(context.test, &trial, Failure::Unfinished));
     Ok(Effects::new(context.test, context.inputs, &trial, obstacle.as_ref()))

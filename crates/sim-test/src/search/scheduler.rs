@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use super::Console;
 use super::error::SearchError;
 use crate::trial::Finished;
 
@@ -114,6 +115,18 @@ impl Work for Repetition<'_> {
     fn cancel(&self) {
         self.is_cancelled.store(true, Ordering::Relaxed);
     }
+}
+
+/// Runs one trial, and shows an activity as the progress.
+pub fn run_one(
+    console: &Console<'_>,
+    activity: &str,
+    trial: &RunTrial<'_>,
+) -> Result<Finished, SearchError> {
+    let work = Repetition::new(1, &console.is_interrupted, trial);
+    let mut finished = None;
+    run(&work, Jobs::ONE, &mut |trial| finished = Some(trial), &|| (console.progress)(activity))?;
+    finished.ok_or(SearchError::Interrupted)
 }
 
 /// The number of trials that have not ended.

@@ -3,7 +3,7 @@
 use std::fmt::{self, Display, Formatter};
 
 use seedlog::config::suggestion;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use strum::VariantArray as _;
 
 use super::one_or_many;
@@ -15,7 +15,8 @@ use crate::search::skippable_names;
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Accepted {
-    cause: String,
+    #[serde(deserialize_with = "one_or_many", serialize_with = "one_without_list")]
+    cause: Vec<String>,
     /// A file, with or without a line.
     place: Option<String>,
     /// The outputs that may be affected, as the report names them. Without any, all may be.
@@ -30,8 +31,17 @@ pub struct Accepted {
     reason: String,
 }
 
+fn one_without_list<S: Serializer>(names: &[String], serializer: S) -> Result<S::Ok, S::Error> {
+    match names {
+        [name] => name.serialize(serializer),
+        _ => names.serialize(serializer),
+    }
+}
+
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidEntry {
+    #[error("cause: name at least one cause")]
+    NoCause,
     #[error("cause: {name:?} is not a cause; {hint}")]
     Cause { name: String, hint: String },
     #[error("fault: {name:?} is neither a fault nor a class of faults; {hint}")]
@@ -48,7 +58,7 @@ impl Accepted {
         let fault = main_fault(faults)?;
         let call = fault.call.as_ref().filter(|_| place.is_none());
         Some(Accepted {
-            cause: diagnosis.cause.id().into(),
+            cause: vec![diagnosis.cause.id().into()],
             output: diagnosis.outputs.clone(),
             place: place.map(Place::to_string),
             call: call.map(|point| point.operation.clone()),
@@ -62,9 +72,10 @@ impl Accepted {
         causes.push(Cause::Unknown.id());
         let mut faults = Vec::from_iter(Action::VARIANTS.iter().map(|action| action.name()));
         faults.extend(Class::VARIANTS.iter().map(|class| class.name()));
-        if !causes.contains(&self.cause.as_str()) {
-            let hint = suggestion(&self.cause, &causes);
-            Err(InvalidEntry::Cause { name: self.cause.clone(), hint })
+        if let Some(name) = self.cause.iter().find(|name| !causes.contains(&name.as_str())) {
+            Err(InvalidEntry::Cause { name: name.clone(), hint: suggestion(name, &causes) })
+        } else if self.cause.is_empty() {
+            Err(InvalidEntry::NoCause)
         } else if let Some(name) = self.fault.iter().find(|name| !faults.contains(&name.as_str())) {
             Err(InvalidEntry::Fault { name: name.clone(), hint: suggestion(name, &faults) })
         } else if self.fault.is_empty() {
@@ -98,7 +109,7 @@ impl Accepted {
         };
         let has_outputs = self.output.is_empty()
             || affected.outputs.iter().all(|output| self.output.contains(output));
-        self.cause == affected.cause.id()
+        self.cause.iter().any(|name| name == affected.cause.id())
             && has_outputs
             && is_same_place
             && self.matches_faults(faults)
@@ -111,7 +122,7 @@ impl Accepted {
 
 impl Display for Accepted {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.cause)?;
+        write!(f, "{}", self.cause.join(" or "))?;
         for place in self.place.iter().chain(&self.call) {
             write!(f, " at {}", place.escape_debug())?;
         }
