@@ -137,7 +137,8 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
         row(
             Spring, &[RetriesExhausted],
             "give the DefaultErrorHandler, or with transactions the DefaultAfterRollbackProcessor, \
-             a BackOff without a limit or a DeadLetterPublishingRecoverer",
+             a BackOff without a limit or a DeadLetterPublishingRecoverer; Spring Cloud Stream \
+             also needs that bean in commonErrorHandlerBeanName",
         ),
         row(
             Spring, &[AbortWithoutRewind],
@@ -147,7 +148,8 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
         row(
             Spring, &[SwallowedError],
             "let the exception leave the listener, and give the DefaultErrorHandler a BackOff \
-             without a limit or a DeadLetterPublishingRecoverer",
+             without a limit or a DeadLetterPublishingRecoverer; Spring Cloud Stream also needs \
+             that bean in commonErrorHandlerBeanName",
         ),
         row(Spring, &[Acks], "set spring.kafka.producer.acks=all"),
         row(

@@ -168,6 +168,8 @@ impl<'a> Evidence<'a> {
         let quiet = topics.find(|topic| {
             **topic != hang.partition.topic
                 && history.subscriptions.contains(*topic)
+                && history.batches.iter().all(|batch| batch.to.topic != **topic)
+                && self.baseline.history.batches.iter().all(|batch| batch.to.topic != **topic)
                 && (history.inputs.iter())
                     .all(|trace| trace.partition.topic != **topic || trace.written < hang.since)
         });

@@ -45,8 +45,15 @@ pub fn unescaped(text: &str) -> String {
 
 pub fn in_text(text: &str) -> Vec<Frame> {
     let mut frames = Vec::new();
+    let mut is_in_aspect = false;
     for line in unescaped(text).lines() {
-        if let Some(frame) = of_python(line).or_else(|| of_jvm(line)) {
+        if line.contains("org.springframework.aop.") {
+            // An aspect wraps many calls, so its frames do not say which has failed.
+            is_in_aspect = line.contains("JoinPoint.proceed(");
+        }
+        if is_in_aspect {
+            continue;
+        } else if let Some(frame) = of_python(line).or_else(|| of_jvm(line)) {
             frames.push(frame);
         } else {
             let line = line.replace(".cs:line ", ".cs:");

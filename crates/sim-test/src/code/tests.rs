@@ -15,6 +15,13 @@ fn each_runtime_has_its_frames() {
         (" /srv/shop/main.go:41 +0x1d", "/srv/shop/main.go:41"),
         ("    at handle (file:///srv/shop/app.mjs:9:11)", "/srv/shop/app.mjs:9"),
         (r#"{"stack":"Error\n    at run (/srv/a.js:2:1)"}"#, "/srv/a.js:2"),
+        (
+            " at org.springframework.aop.JoinPoint.proceed(Unknown Source)\n \
+             at shop.Retry.around(Retry.java:5)\n \
+             at org.springframework.aop.Proxy.invoke(Unknown Source)\n \
+             at shop.Orders.save(Orders.java:8)",
+            "shop/Orders.java:8",
+        ),
         ("cannot connect to http://db.example:5432/app.py", ""),
         ("client.go:88: the name of a library's file", ""),
     ] {
