@@ -20,7 +20,7 @@ use std::process::Command;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-pub use child::Child;
+pub use child::{Child, FindSibling};
 pub use error::{Peer, Unavailable, Unsupported};
 use platform::Simulation;
 
@@ -167,16 +167,30 @@ impl Clock {
         command: &mut Command,
         observer: Arc<dyn Observer>,
     ) -> io::Result<Child> {
-        let Some(tracer) = &self.tracer else { return self.spawn(command) };
+        self.spawn_sibling(command, Some(observer), &|| None)
+    }
+
+    /// Is like [`Clock::spawn_observed`], for a command that may run its program in a sibling.
+    ///
+    /// # Errors
+    /// Fails as [`Clock::spawn`] does.
+    pub fn spawn_sibling(
+        &self,
+        command: &mut Command,
+        observer: Option<Arc<dyn Observer>>,
+        find_sibling: FindSibling<'_>,
+    ) -> io::Result<Child> {
         let _starting = STARTING.clone();
+        let tracer = self.tracer.as_ref().filter(|_| self.is_simulated() || observer.is_some());
+        let Some(tracer) = tracer else { return Child::start(command, find_sibling) };
         let role = if self.is_simulated() { Role::Application } else { Role::RealTime };
-        tracer.spawn(command, role, Some(observer))
+        tracer.spawn(command, role, observer, find_sibling)
     }
 
     fn spawn_as(&self, command: &mut Command, role: Role) -> io::Result<Child> {
         let _starting = STARTING.clone();
         match &self.simulation {
-            Some(simulation) => simulation.spawn(command, role, None),
+            Some(simulation) => simulation.spawn(command, role, None, &|| None),
             None => command.spawn().map(Child::from),
         }
     }

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{Child, Idle, Observer, Peer, Role, Unavailable, Unsupported};
+use crate::{Child, FindSibling, Idle, Observer, Peer, Role, Unavailable, Unsupported};
 
 pub enum Simulation {}
 
@@ -22,7 +22,13 @@ impl Simulation {
         match *self {}
     }
 
-    pub fn spawn(&self, _: &Command, _: Role, _: Option<Arc<dyn Observer>>) -> io::Result<Child> {
+    pub fn spawn(
+        &self,
+        _: &Command,
+        _: Role,
+        _: Option<Arc<dyn Observer>>,
+        _: FindSibling<'_>,
+    ) -> io::Result<Child> {
         match *self {}
     }
 

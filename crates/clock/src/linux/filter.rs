@@ -22,6 +22,9 @@ const TIMED_FUTEX_OPERATIONS: [i32; 5] = [
 ];
 const NOT_A_FILE: i32 = libc::O_DIRECTORY | libc::O_PATH;
 pub const WRITING: i32 = libc::O_WRONLY | libc::O_RDWR;
+/// The first has other clocks, and the second other servers at the same ports.
+const UNSUPPORTED_NAMESPACES: i32 = libc::CLONE_NEWTIME | libc::CLONE_NEWNET;
+pub const NAMESPACES: &str = "time or network namespaces";
 
 /// The module that handles a call.
 #[derive(Clone, Copy, Debug)]
@@ -112,8 +115,8 @@ const CALLS: &[(i64, Condition, Kind)] = &[
     (libc::SYS_adjtimex, Always, Kind::Unsupported("adjtimex")),
     (libc::SYS_clock_adjtime, Always, Kind::Unsupported("adjtimex")),
     (libc::SYS_ptrace, Always, Kind::Unsupported("ptrace")),
-    (libc::SYS_setns, Always, Kind::Unsupported("namespaces")),
-    (libc::SYS_unshare, Always, Kind::Unsupported("namespaces")),
+    (libc::SYS_setns, Always, Kind::Unsupported(NAMESPACES)),
+    (libc::SYS_unshare, AnySet(0, UNSUPPORTED_NAMESPACES), Kind::Unsupported(NAMESPACES)),
 ];
 
 /// The calls that an observer needs. They are the only ones that stop in real time.

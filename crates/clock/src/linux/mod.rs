@@ -35,7 +35,7 @@ use std::time::Duration;
 use self::procfs::StatFile;
 use self::sys::Request;
 use self::tracer::{Order, Shared};
-use crate::{Child, Idle, Observer, Peer, Role, Unavailable, Unsupported};
+use crate::{Child, FindSibling, Idle, Observer, Peer, Role, Unavailable, Unsupported};
 
 /// Whether a process was traced successfully.
 static IS_VERIFIED: AtomicBool = AtomicBool::new(false);
@@ -111,7 +111,7 @@ impl Simulation {
     fn verify(&self) -> io::Result<()> {
         let mut command = Command::new("/bin/sh");
         command.args(["-c", ":"]).env_clear().stderr(Stdio::null());
-        let status = self.spawn(&mut command, Role::Application, None)?.wait()?;
+        let status = self.spawn(&mut command, Role::Application, None, &|| None)?.wait()?;
         if self.unsupported().is_some() {
             return Err(io::Error::other("its memory or its state cannot be accessed in /proc"));
         } else if !status.success() {
@@ -137,20 +137,22 @@ impl Simulation {
         command: &mut Command,
         role: Role,
         observer: Option<Arc<dyn Observer>>,
+        find_sibling: FindSibling<'_>,
     ) -> io::Result<Child> {
         if role == Role::Server {
             // The kernel's absolute timeouts are late by the time that was skipped.
             self.skip(time::to_duration(servers::MIN_IDLE_WAIT).saturating_sub(self.skipped()));
         }
         sys::trace_from_start(command, filter::of(role), role == Role::Application);
-        let mut inner = command.spawn()?;
+        let mut child = Child::start(command, find_sibling)?;
         let status =
-            self.pass_to_tracer(inner.id().cast_signed(), role, observer).inspect_err(|error| {
+            self.pass_to_tracer(child.id().cast_signed(), role, observer).inspect_err(|error| {
                 if error.raw_os_error() != Some(libc::ECHILD) {
-                    let _ = inner.kill().and_then(|()| inner.wait());
+                    let _ = child.kill().and_then(|()| child.wait());
                 }
             })?;
-        Ok(Child { inner, status: Some(status) })
+        child.status = Some(status);
+        Ok(child)
     }
 
     /// The calling thread traces a new process at first, and leaves it stopped before its first

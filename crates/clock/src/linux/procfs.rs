@@ -36,8 +36,33 @@ pub fn handles(thread: i32, signal: i32) -> io::Result<bool> {
 pub fn ignores(thread: i32, signal: i32) -> io::Result<bool> {
     match signal {
         libc::SIGCHLD | libc::SIGURG | libc::SIGWINCH => Ok(!handles(thread, signal)?),
+        _ if is_init(thread) => Ok(!handles(thread, signal)?),
         _ => is_in_set(thread, "SigIgn", signal),
     }
+}
+
+/// Returns an ID from a line such as `NSpid`, as the thread's own PID namespace has it.
+fn inner_id(thread: i32, name: &str) -> Option<i32> {
+    let ids: String = field(&format!("/proc/{thread}/status"), name).ok()?;
+    ids.split_whitespace().next_back()?.parse().ok()
+}
+
+/// Returns whether a thread belongs to the first process of a PID namespace.
+pub fn is_init(thread: i32) -> bool {
+    inner_id(thread, "NStgid") == Some(1)
+}
+
+/// Returns the thread of a process that has some ID in its own PID namespace.
+pub fn outer_thread(process: i32, inner: i32) -> Option<i32> {
+    let entries = fs::read_dir(format!("/proc/{process}/task")).ok()?.flatten();
+    let mut threads = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    threads.find(|thread| inner_id(*thread, "NSpid") == Some(inner))
+}
+
+/// Returns whether two processes are known to have different namespaces of some kind.
+pub fn namespaces_differ(kind: &str, one: i32, other: i32) -> bool {
+    let namespace = |process| fs::read_link(format!("/proc/{process}/ns/{kind}")).ok();
+    namespace(one).zip(namespace(other)).is_some_and(|(one, other)| one != other)
 }
 
 /// Returns whether a thread is gone, or has released its memory.

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::call::Call;
 use super::files::FileTimes;
+use super::filter::NAMESPACES;
 use super::procfs::{self, Activity, Memory, Position, StatFile, SyscallFile};
 use super::servers::Servers;
 use super::sockets::Sockets;
@@ -33,6 +34,8 @@ pub struct Process {
     pub timers: Timers,
     /// Whether it has set a handler for SIGSEGV.
     pub handles_faults: bool,
+    /// The signal in place of which the tracer has killed it.
+    pub fatal_signal: Option<i32>,
 }
 
 /// How far a thread is with a call that the tracer has put before its own.
@@ -150,7 +153,14 @@ impl State {
             }
             let handles_faults = procfs::handles(id, libc::SIGSEGV)?;
             let timers = Timers::default();
-            self.processes.insert(id, Process { memory, vdso, timers, handles_faults });
+            let new = Process { memory, vdso, timers, handles_faults, fatal_signal: None };
+            self.processes.insert(id, new);
+            // This covers the flags of `clone3`, which a filter cannot read.
+            if self.processes.contains_key(&parent)
+                && ["time", "net"].iter().any(|kind| procfs::namespaces_differ(kind, id, parent))
+            {
+                self.reject(id, NAMESPACES);
+            }
         }
         self.threads.insert(id, thread);
         Ok(())

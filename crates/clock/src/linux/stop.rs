@@ -16,6 +16,8 @@ use super::{procfs, read, writes};
 /// The signal of a stop at the end of a system call.
 const SYSCALL_STOP: i32 = libc::SIGTRAP | 0x80;
 const SYSCALL_INSTRUCTION_SIZE: u64 = 2;
+const FAULT_SIGNALS: [i32; 5] =
+    [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP];
 
 /// How a stopped thread goes on.
 struct Resume {
@@ -34,11 +36,11 @@ impl State {
     pub fn handle(&mut self, Waited { thread: id, status }: Waited) {
         if !libc::WIFSTOPPED(status) {
             self.threads.remove(&id);
-            self.processes.remove(&id);
+            let fatal_signal = self.processes.remove(&id).and_then(|process| process.fatal_signal);
             self.servers.processes.remove(&id);
             self.observers.remove(&id);
             if let Some(slot) = self.statuses.remove(&id) {
-                let _ = slot.set(ExitStatus::from_raw(status));
+                let _ = slot.set(ExitStatus::from_raw(fatal_signal.unwrap_or(status)));
             }
             return;
         }
@@ -104,6 +106,12 @@ impl State {
                 self.reject(id, "the RDTSC instruction while SIGSEGV is blocked");
             }
             return sys::set_registers(id, &emulated).map(|()| CONTINUE);
+        }
+        // The kernel lets a traced PID 1 survive a fault, which it would then repeat forever.
+        if FAULT_SIGNALS.contains(&signal) && procfs::is_init(id) && !procfs::handles(id, signal)? {
+            let process = self.threads[&id].process;
+            self.processes.entry(process).and_modify(|process| process.fatal_signal = Some(signal));
+            sys::kill(process, libc::SIGKILL);
         }
         self.end_wait(id, registers, Some(signal))?;
         Ok(Resume { signal, ..CONTINUE })
@@ -242,7 +250,7 @@ impl State {
                 set_result(id, registers, read::exit(&call, result, &process.memory, self.offset))?;
             }
             Kind::File => self.files.exit(&call, &process.memory),
-            Kind::Timer => process.timers.add(&call, &process.memory),
+            Kind::Timer => process.timers.add(thread.process, &call, &process.memory),
             Kind::FaultHandler => process.handles_faults = procfs::handles(id, libc::SIGSEGV)?,
             Kind::Rename | Kind::Timerfd | Kind::Absent | Kind::Unsupported(_) => {}
         }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::call::{Call, Treatment};
-use super::procfs::Memory;
+use super::procfs::{self, Memory};
 use super::sys;
 use super::time::{self, Format, MICROSECOND, Nanos, SECOND, Setting};
 
@@ -89,10 +89,13 @@ impl Timers {
     }
 
     /// Adds the timer of a successful `timer_create`.
-    pub fn add(&mut self, call: &Call, memory: &Memory) {
+    pub fn add(&mut self, process: i32, call: &Call, memory: &Memory) {
         let Some([id]) = read_ints(memory, call.arguments[2]) else { return };
         let default = [id, 0, libc::SIGALRM, libc::SIGEV_SIGNAL, 0];
-        let event = read_ints(memory, call.arguments[1]).unwrap_or(default);
+        let mut event = read_ints(memory, call.arguments[1]).unwrap_or(default);
+        if let [_, _, _, libc::SIGEV_THREAD_ID, thread] = &mut event {
+            *thread = procfs::outer_thread(process, *thread).unwrap_or(*thread);
+        }
         let timer = PosixTimer { timer: Timer::default(), clock: call.int(0), event, overruns: 0 };
         self.posix.insert(id, timer);
     }
