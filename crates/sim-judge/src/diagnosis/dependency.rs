@@ -274,9 +274,15 @@ impl<'a> Evidence<'a> {
         let failed = self.last_failure(input, done, step);
         // A client that closes may commit what it has fetched, although the error was not ignored.
         let is_interrupted = self.was_interrupted(done.by);
-        let has_continued = !is_interrupted
-            || history.calls.iter().any(|call| call.by == *done.by && call.at > done.at);
         let failure = failed.and_then(|call| call.failure.as_ref());
+        // After SIGTERM, it makes no further call, and only the rest of this input shows that.
+        let has_finished = failure.zip(self.terminated(done.by)).is_some_and(|(failure, signal)| {
+            let later = failure.at.max(signal)..=done.at;
+            history.batches_of(input).any(|batch| batch.by == *done.by && later.contains(&batch.at))
+        });
+        let has_continued = !is_interrupted
+            || has_finished
+            || history.calls.iter().any(|call| call.by == *done.by && call.at > done.at);
         let is_skipped = has_continued && failure.is_some_and(|failure| failure.at <= done.at);
         let Some(commit) = done.commit else {
             if is_skipped {
