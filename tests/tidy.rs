@@ -361,6 +361,7 @@ fn may_be_exempt(name: &str) -> bool {
         "crates/config-files/src/spring/tests/differential.rs",
         "crates/sim-cluster/src/scenario/deployment/scan_tests.rs",
         "crates/clock/",
+        "crates/image/",
         "crates/isolation/",
         "crates/sim-init/",
         "crates/logins/",

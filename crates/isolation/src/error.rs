@@ -32,6 +32,18 @@ pub enum Unavailable {
          sandbox, or on WSL 2, set `networkingMode=nat`"
     )]
     Intercepted,
+    #[error(
+        "an image needs its own /proc, and parts of this one are masked: start the container with \
+         `--security-opt systempaths=unconfined`"
+    )]
+    MaskedProc,
+    #[error("an image needs overlayfs in a user namespace: use Linux 5.11 or later")]
+    Overlay,
+    #[error(
+        "the file system of the temporary directory cannot hold a writable layer: set TMPDIR to a \
+         directory on ext4, XFS, Btrfs or tmpfs, such as a volume of your container"
+    )]
+    WritableLayer,
     #[error("cannot {action} for isolation: {error}")]
     Other { action: &'static str, error: io::Error },
 }

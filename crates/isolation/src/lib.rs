@@ -2,10 +2,12 @@
 //!
 //! In a [`Network`], every name resolves to an address of its own. Each TCP connection goes to a
 //! [`Router`], unless a process of the network listens at its destination. This prevents accidents.
-//! It is no sandbox for hostile code, because the processes keep their access to files.
+//! It is no sandbox for hostile code, because the processes keep their access to files. A command
+//! in a [`Container`] has only the files of an image.
 //!
 //! This crate is internal. Use the `sim` command.
 
+mod container;
 mod error;
 mod router;
 
@@ -23,6 +25,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
+pub use container::{Contained, Container, Mount, Step};
 pub use error::Unavailable;
 pub use router::{Destination, Progress, Route, Router};
 use seedlog_clock::Clock;
@@ -66,6 +69,22 @@ impl Network {
         replaced: &BTreeMap<PathBuf, PathBuf>,
     ) -> io::Result<()> {
         self.0.isolate(command, replaced)
+    }
+
+    /// Checks that this system can run containers whose writable layers are in a directory.
+    ///
+    /// # Errors
+    /// The error names the cause and the fix.
+    pub fn check_containers(directory: &Path) -> Result<(), Unavailable> {
+        platform::Network::check_containers(directory)
+    }
+
+    /// Is like [`Network::isolate`]. Start the command with [`Clock::spawn_sibling`].
+    ///
+    /// # Errors
+    /// Also fails if the directories of the container cannot be created.
+    pub fn contain(&self, command: &mut Command, container: &Container) -> io::Result<Contained> {
+        self.0.contain(command, container)
     }
 
     /// Returns the address to which the name of this host resolves in the network.

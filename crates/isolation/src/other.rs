@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use seedlog_clock::Clock;
 
-use crate::{Router, Unavailable};
+use crate::{Contained, Container, Router, Unavailable};
 
 pub enum Network {}
 
@@ -23,6 +23,14 @@ impl Network {
     }
 
     pub const fn isolate(&self, _: &mut Command, _: &BTreeMap<PathBuf, PathBuf>) -> io::Result<()> {
+        match *self {}
+    }
+
+    pub const fn check_containers(_: &Path) -> Result<(), Unavailable> {
+        Err(Unavailable::Platform)
+    }
+
+    pub const fn contain(&self, _: &mut Command, _: &Container) -> io::Result<Contained> {
         match *self {}
     }
 

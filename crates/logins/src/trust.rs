@@ -52,6 +52,29 @@ pub struct Trust {
     pub replaced_files: BTreeMap<PathBuf, PathBuf>,
 }
 
+impl Trust {
+    /// Returns the file with the roots of the test and of the system, if TLS is used.
+    pub fn bundle(&self) -> Option<&Path> {
+        self.variables.get(BUNDLE_VARIABLES[0]).map(Path::new)
+    }
+
+    /// Returns where systems keep their roots.
+    pub fn system_bundles() -> impl Iterator<Item = &'static Path> {
+        SYSTEM_BUNDLES.iter().map(Path::new)
+    }
+
+    /// Returns the variables for a command that inherits others than this process has.
+    pub fn variables_over(&self, inherited: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+        let mut variables = self.variables.clone();
+        if let Some(options) = variables.get_mut(JAVA_OPTIONS) {
+            let own = env::var(JAVA_OPTIONS).unwrap_or_default();
+            options
+                .replace_range(..own.len(), inherited.get(JAVA_OPTIONS).map_or("", String::as_str));
+        }
+        variables
+    }
+}
+
 impl Tls {
     /// Creates a directory with the files of a trial.
     pub fn write_files(&self, directory: &Path) -> io::Result<Trust> {

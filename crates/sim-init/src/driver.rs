@@ -8,8 +8,10 @@ use std::path::{Path, PathBuf};
 use seedlog_isolation::Network;
 use seedlog_sim_test::{
     Console, Effects, FirstRun, FirstRunError, SearchOptions, Spec, Test, first_run,
+    image_variables,
 };
 
+use crate::compose::{Model, Project};
 use crate::draft::{Draft, marked_line};
 use crate::error::Error;
 use crate::hints::spring::Spring;
@@ -78,14 +80,18 @@ fn save(path: &Path, text: &str, draft: &Draft) -> Result<(), Error> {
 
 /// Checks the options that may have secrets, as a test of their own.
 fn given_test(options: &Options) -> Result<Test, FirstRunError> {
-    let Options { command, env, input_http, value, key, header, reset, postgres, .. } =
+    let Options { mut command, env, input_http, value, key, header, reset, postgres, .. } =
         options.clone();
+    command.extend_from_slice(&options.compose);
     let postgres = postgres.map(|_| String::new());
     let spec =
         Spec { command, env, input_http, value, key, header, reset, postgres, ..Spec::default() };
     let mut search = SearchOptions::default();
     search.env_file.clone_from(&options.env_file);
     search.setup.clone_from(&options.setup);
+    if options.compose.is_empty() {
+        search.container.clone_from(&options.container);
+    }
     Ok(Test::with_options(None, spec, search)?)
 }
 
@@ -151,12 +157,20 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
     Network::check()?;
     let given = given_test(options)?;
     let current = std::env::current_dir().map_err(|error| write_error(path, error))?;
+    let project = (!options.compose.is_empty())
+        .then(|| Project::new(Model::read()?, &options.compose, &current))
+        .transpose()?;
+    let project = project.as_ref();
     (console.progress)("reading the repository");
     let repository = &scan::read(&current, &options.command);
     let spring =
         &Spring::read(repository, &[&options.command[..], &options.env].concat().join(" "));
-    let inherited = std::env::vars_os().filter_map(|variable| variable.0.into_string().ok());
-    let inherited = &inherited.chain(given.file_variable_names().cloned()).collect();
+    let inherited = &if options.has_images() {
+        image_variables(&given, console)?.into_iter().collect()
+    } else {
+        let names = std::env::vars_os().filter_map(|variable| variable.0.into_string().ok());
+        names.chain(given.file_variable_names().cloned()).collect()
+    };
     let secrets = secrets::in_repository(repository);
     let hide = |text: &str| inert(&secrets.hide(&given.redact(text)));
     let console = Console {
@@ -165,10 +179,11 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
         detail: &|text| (console.detail)(&format!("  {}", hide(text))),
         ..*console
     };
-    let mut planner = Planner::new(Context { options, repository, spring, inherited });
+    let mut planner = Planner::new(Context { options, repository, spring, inherited, project });
     let starts = explore(&mut planner, &current, &console)?;
     let Spec { command, env, input_http, value, key, header, reset, .. } =
         given.spec_without_secrets();
+    let command = if project.is_some() { Vec::new() } else { command };
     let setup = given.options_without_secrets().setup;
     let public =
         Options { command, env, input_http, value, key, header, reset, setup, ..options.clone() };

@@ -15,6 +15,8 @@ pub enum Error {
     NoIsolation(#[from] seedlog_isolation::Unavailable),
     #[error("{path}: cannot be written: {error}")]
     Write { path: PathBuf, error: std::io::Error },
+    #[error("--compose: {0}")]
+    Compose(#[from] crate::compose::ComposeError),
     #[error(transparent)]
     Run(#[from] FirstRunError),
     #[error("{path}:{line}: complete this line as the comment above it says, and remove {MARK}")]

@@ -3,10 +3,12 @@
 //! `scan` reads the `repository`, from which `hints` takes the environment and `input` the possible
 //! records. `driver` runs the application isolated, and gives each result to the `planner`. That
 //! completes the `setup`, and searches a valid input for each `feed`, until it can write a `draft`.
-//! Only `scan` and `driver` have I/O, apart from the loading of schemas.
+//! With `compose`, the processes and the servers are known from the start.
+//! Only `scan`, `compose` and `driver` have I/O, apart from the loading of schemas.
 //!
 //! This crate is internal. Use the `sim` command.
 
+mod compose;
 mod draft;
 mod driver;
 mod error;

@@ -1,7 +1,7 @@
 //! The options of `sim init`, which have the same meaning in `sim test`.
 
 use clap::Args;
-use seedlog_sim_test::{ClockKind, StoreOption};
+use seedlog_sim_test::{ClockKind, ContainerOptions, StoreOption};
 use serde::Serialize;
 
 /// What the user knows already. The serialized options are copied to the file as they are.
@@ -10,9 +10,15 @@ use serde::Serialize;
 #[non_exhaustive]
 pub struct Options {
     /// The command that starts the application. A single argument with spaces is run by `sh`.
-    #[arg(last = true, required = true)]
+    #[arg(last = true, required_unless_present_any = ["image", "compose"])]
     #[serde(skip)]
     pub command: Vec<String>,
+    /// Test these services of the Compose project in this directory, or in COMPOSE_FILE. Their images
+    /// must be built or pulled.
+    #[arg(long, value_name = "SERVICE", num_args = 1.., value_delimiter = ',')]
+    #[arg(conflicts_with_all = ["command", "image", "setup"])]
+    #[serde(skip)]
+    pub compose: Vec<String>,
     /// Set an environment variable, such as `BROKERS={bootstrap}`. Can be repeated.
     #[arg(long, value_name = "NAME=TEMPLATE")]
     #[serde(skip)]
@@ -80,6 +86,9 @@ pub struct Options {
     /// The application's clock.
     #[arg(long)]
     pub clock: Option<ClockKind>,
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub container: ContainerOptions,
 }
 
 fn private_store(file: &str) -> Result<StoreOption, &'static str> {
@@ -90,6 +99,10 @@ fn private_store(file: &str) -> Result<StoreOption, &'static str> {
 }
 
 impl Options {
+    pub(crate) const fn has_images(&self) -> bool {
+        self.container.image.is_some() || !self.compose.is_empty()
+    }
+
     /// Returns the keys that replace those of a draft.
     pub(crate) fn keys(&self) -> toml::Table {
         let mut keys = toml::Table::try_from(self).expect("the options are serializable");

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use seedlog_sim_test::{ConnectionAttempt, ConnectionOutcome, FirstRun, ServerKind};
 
+use crate::compose::Project;
 use crate::draft::{Draft, Table};
 use crate::hints::environment;
 use crate::hints::migrations::{self, Dialect, Script};
@@ -28,6 +29,7 @@ pub struct Context<'a> {
     pub spring: &'a Spring,
     /// The names of the variables that the application inherits.
     pub inherited: &'a BTreeSet<String>,
+    pub project: Option<&'a Project>,
 }
 
 /// The response of a stub to one kind of request.
@@ -108,6 +110,11 @@ impl<'a> Setup<'a> {
             migration: None,
             changes: Vec::new(),
         };
+        if let Some(project) = context.project {
+            setup.variables.clear();
+            project.stores().into_iter().for_each(|store| setup.add_store(store));
+            return setup;
+        }
         let mut names: Vec<String> = setup.documented.keys().cloned().collect();
         let loaded = environment::loaded(repository);
         names.retain(|name| repository.uses(&[name]) && !loaded.contains_key(name));
@@ -125,8 +132,10 @@ impl<'a> Setup<'a> {
     }
 
     fn is_set(&self, name: &str) -> bool {
-        let Context { options, inherited, .. } = self.context;
-        options.env.iter().any(|given| given.split('=').next() == Some(name))
+        let Context { options, inherited, project, .. } = self.context;
+        // A Compose file has all variables that its services need.
+        project.is_some()
+            || options.env.iter().any(|given| given.split('=').next() == Some(name))
             || inherited.contains(name)
             || self.variables.contains_key(name)
     }
@@ -180,6 +189,9 @@ impl<'a> Setup<'a> {
             return;
         }
         let contents = match key {
+            _ if let Some(project) = self.context.project => {
+                vec![migrations::of_paths(repository, &project.initial_data(key))]
+            }
             _ if options.reset.is_some() || options.setup.is_some() => vec![None],
             "postgres" => migrations::choices(repository, spring, Dialect::Postgres),
             "mysql" => migrations::choices(repository, spring, Dialect::MySql),
@@ -192,6 +204,7 @@ impl<'a> Setup<'a> {
         let scheme = repository.own_code().find_map(|file| capture(url, &file.text));
         if let Some(scheme) = scheme.filter(|scheme| scheme.starts_with(key))
             && repository.uses(&["DATABASE_URL", "database_url"])
+            && self.context.project.is_none()
         {
             self.variables
                 .entry("DATABASE_URL".into())
@@ -228,7 +241,11 @@ impl<'a> Setup<'a> {
         if repository.uses(&["starter-data-jpa"]) && !self.variables.contains_key(generate) {
             self.variables.insert(generate.into(), "update".into());
             self.changes.push("tables from Hibernate".into());
-        } else if self.migration.is_none() && options.reset.is_none() && options.setup.is_none() {
+        } else if self.migration.is_none()
+            && options.reset.is_none()
+            && options.setup.is_none()
+            && !options.has_images()
+        {
             let alembic =
                 has_file("alembic.ini").then(|| format!("{python} -m alembic upgrade head"));
             self.migration =
@@ -306,8 +323,12 @@ impl<'a> Setup<'a> {
 
     /// Removes what a successful run has not used, and waives the stubs that no input affects.
     pub fn prune(&mut self, run: &FirstRun) {
-        self.stores
-            .retain(|key, _| run.dependencies.iter().any(|name| letters(name).starts_with(key)));
+        let Context { options, project, .. } = self.context;
+        self.stores.retain(|key, _| {
+            run.dependencies.iter().any(|name| letters(name).starts_with(key))
+                || options.hosts.iter().any(|host| host.rsplit('=').next() == Some(key))
+                || project.is_some_and(|project| project.stores().contains(key))
+        });
         self.stubs.retain(|_, name| run.stub_calls.iter().any(|call| call.service == *name));
         self.responses.retain(|response| self.stubs.values().any(|name| *name == response.service));
         for name in self.stubs.values() {
@@ -367,6 +388,7 @@ impl<'a> Setup<'a> {
                 .set_list("env-file", &Vec::from_iter(files))
                 .comment("Git ignores this file, so its values are not copied.");
         }
+        self.context.project.iter().for_each(|project| project.write(draft));
         for (name, value) in &self.variables {
             draft.table(ENV).set(name, value.as_str());
         }

@@ -252,7 +252,8 @@ fn file_after(flows: Vec<Flow>) -> String {
     let repository = &repository("== app.py\nimport psycopg, pymongo");
     let spring = &Spring::default();
     let inherited = &BTreeSet::new();
-    let mut planner = Planner::new(Context { options, repository, spring, inherited });
+    let mut planner =
+        Planner::new(Context { options, repository, spring, inherited, project: None });
     let mut found = Discovery::default();
     found.topics.roles =
         flows.iter().map(|flow| (flow.origin.clone(), TopicRole::Untested)).collect();

@@ -136,6 +136,17 @@ pub struct Observations {
     /// Whether an instance that has hung can print the stacks of its threads.
     #[serde(default)]
     pub can_dump_threads: bool,
+    /// The instances that ran in an image and were stopped, in any trial.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub containers: BTreeMap<Name, StoppedContainer>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct StoppedContainer {
+    /// The program of PID 1, if it had children when it got the stop signal.
+    pub parent: Option<String>,
+    /// The files in its writable layer that may have state. Those with tokens are first.
+    pub discarded_files: Vec<String>,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]

@@ -5,7 +5,7 @@
 //! It also runs the `queries` of the invariants, and reads the `files` that the application writes.
 //! `search` runs the trials, and `report` words the results, with the place in the user's `code`.
 //! `discovery` chooses the topics from a first run, and `obstacle` says why such a run has failed.
-//! A `recording` saves the trials.
+//! A `recording` saves the trials, and `doctor` tries what they need from the machine.
 //!
 //! The plan, the verdict and the diagnosis are pure functions of histories, in `seedlog-sim-judge`.
 //!
@@ -18,6 +18,7 @@ mod cluster;
 mod code;
 mod dependency;
 mod discovery;
+mod doctor;
 mod files;
 mod inputs;
 mod network;
@@ -45,6 +46,7 @@ pub use discovery::{
     Discovery, Exit, FirstRun, Flow, InputCounts, Question, StubCall, TopicChoice, TopicRole,
     TopicUse,
 };
+pub use doctor::{Capability, capabilities};
 pub use history::{ConnectionOutcome, HostPort, RequestLine, TrialServer};
 pub use network::{ConnectionAttempt, ServerKind};
 pub use obstacle::{Obstacle, ObstacleKind, Setting, Step, application_error};
@@ -53,8 +55,9 @@ pub use process::catch_termination;
 pub use recording::{RecordingError, is_trial_recording, judge_recording};
 pub use report::{Effects, MergedShards, Outcome, ShardError, ShardResult, merge_shards};
 pub use search::{
-    Console, FirstRunError, SkippableNames, first_run, search, skippable_names, try_inputs,
+    Console, FirstRunError, SkippableNames, first_run, image_variables, search, skippable_names,
+    try_inputs,
 };
 pub use secrets::SecretDetector;
-pub use spec::{SearchOptions, Spec, StoreOption, Test};
+pub use spec::{ContainerOptions, SearchOptions, Spec, StoreOption, Test};
 pub use trial::Note;

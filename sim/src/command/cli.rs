@@ -7,6 +7,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use seedlog::time::Duration;
 
 use super::control::DoArgs;
+use super::doctor::DoctorArgs;
 use super::error::ValueError;
 use super::init::InitArgs;
 use super::serve::ServeArgs;
@@ -61,6 +62,8 @@ pub enum Command {
     /// EDIT_ME. Run it in the application's directory, after building it. Needs Linux.
     #[command(after_help = "Examples:\n  \
         sim init -- python billing.py\n  \
+        sim init --image billing:1.4\n  \
+        sim init --compose billing mailer\n  \
         sim init --env SPRING_PROFILES_ACTIVE=local -- java -jar target/shop.jar")]
     Init(Box<InitArgs>),
     /// Find the fault after which your application loses, duplicates or reorders records.
@@ -75,6 +78,11 @@ pub enum Command {
     /// with an empty directory for the trial, and {instance} with the lowest number that no other
     /// running instance has.
     Test(Box<TestArgs>),
+    /// Show which parts of `sim test` work on this machine, and how to enable the others.
+    ///
+    /// Tries the simulated clock, isolation, images and each store. Exits with 0 even if some are
+    /// missing, because few tests need all of them.
+    Doctor(DoctorArgs),
     /// Serve a simulated cluster to real Kafka clients, and make it fail on command.
     ///
     /// Prints the bootstrap servers and the address of the control API. Inject faults with `sim do`

@@ -6,6 +6,7 @@ mod cli;
 mod control;
 mod crashes;
 mod diff;
+mod doctor;
 mod error;
 mod execute;
 mod explain;
@@ -100,6 +101,7 @@ fn dispatch(command: Command) -> Result<u8, Box<dyn std::error::Error>> {
             log::open();
             test::command(&args)?
         }
+        Command::Doctor(args) => doctor::command(&args)?,
         Command::Serve(args) => serve::command(&args)?,
         Command::Do(args) => control::command(&args)?,
         Command::New(args) => new::command(&args)?,

@@ -185,11 +185,11 @@ fn test_file(
         Ok(named)
     } else if let Some(file) = spec.postgres.as_mut().filter(|given| given.ends_with(".toml")) {
         Ok(Some(std::mem::take(file).into()))
-    } else if !spec.command.is_empty() {
+    } else if !spec.command.is_empty() || options.container.image.is_some() {
         if Path::new(DEFAULT_FILE).exists() {
             warn(&format!(
-                "warning: a command was given, so {DEFAULT_FILE} does not apply, and neither does \
-                 its isolation; to use it, run `sim test {DEFAULT_FILE} -- COMMAND`"
+                "warning: a command or an image was given, so {DEFAULT_FILE} does not apply, and \
+                 neither does its isolation; to use it, run `sim test {DEFAULT_FILE} -- COMMAND`"
             ));
         }
         Ok(None)

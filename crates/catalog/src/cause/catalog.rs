@@ -515,6 +515,18 @@ catalog! {
             fix: "resume from a position that outlasts the connection, such as that of a \
                   permanent replication slot";
     }
+    /// The causes that `sim test` finds by running an image in another way.
+    OF_CONTAINERS {
+        SignalNotForwarded = "signal-not-forwarded",
+            text: "PID 1 does not pass the stop signal on, so the application is killed without \
+                   its shutdown",
+            fix: "make the application PID 1: write CMD and ENTRYPOINT as JSON arrays, and start \
+                  it with `exec` in a script";
+        StateOutsideVolume = "state-outside-volume",
+            text: "the application keeps state in files that a restart of its container discards",
+            fix: "keep those files in a volume that outlasts the container, or in a database; if \
+                  production mounts such a volume, pass --volume NAME:PATH";
+    }
     /// The causes that `sim test` reports for an unexpected order of reads, writes and commits.
     OF_ORDERING {
         EventBeforeCommit = "event-before-commit",

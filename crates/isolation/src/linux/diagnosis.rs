@@ -3,7 +3,7 @@
 use std::{fs, io};
 
 use super::sys;
-use crate::Unavailable;
+use crate::{Step, Unavailable};
 
 const LIMITS: [&str; 3] =
     ["user.max_user_namespaces", "user.max_net_namespaces", "user.max_mnt_namespaces"];
@@ -71,6 +71,16 @@ impl Failure {
         let system = System { is_root: sys::user_id() == 0, read: &read };
         let cause = self.error.raw_os_error().and_then(|error| system.cause(error));
         cause.unwrap_or(Unavailable::Other { action: self.action, error: self.error })
+    }
+}
+
+/// Explains the failure of a container on a system that allows private networks.
+pub fn explain_step(step: Step, error: io::Error) -> Unavailable {
+    match (step, error.raw_os_error()) {
+        (Step::Overlay, Some(libc::EINVAL)) => Unavailable::WritableLayer,
+        (Step::Overlay, Some(libc::EPERM | libc::ENODEV)) => Unavailable::Overlay,
+        (Step::Proc, Some(libc::EPERM)) => Unavailable::MaskedProc,
+        _ => Failure { action: step.action(), error }.explain(),
     }
 }
 

@@ -8,6 +8,7 @@ use std::os::fd::OwnedFd;
 
 use libc::{BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JMP, BPF_JSET, BPF_LD, BPF_RET, sock_filter};
 
+use super::identity::ID_CALLS;
 use super::sys;
 
 const AUDIT_ARCH: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else { 0xc000_00b7 };
@@ -50,6 +51,18 @@ fn on_argument(index: u32, test: u32, value: i32, block: &[sock_filter]) -> Bloc
 
 impl Filter {
     pub fn new() -> Filter {
+        Filter::with(Block::new())
+    }
+
+    /// Returns the filter for root in a container.
+    pub fn for_root() -> Filter {
+        let notify = finish(libc::SECCOMP_RET_USER_NOTIF);
+        let calls = ID_CALLS.iter().flat_map(|call| on_call(call.number, &notify));
+        // It precedes a switch of users. The error number 0 makes it succeed without running.
+        Filter::with(calls.chain(on_call(libc::SYS_setgroups, &fail(0))).collect())
+    }
+
+    fn with(further_calls: Block) -> Filter {
         let notify = finish(libc::SECCOMP_RET_USER_NOTIF);
         let unsupported = fail(libc::EOPNOTSUPP);
         let unknown_family = fail(libc::EAFNOSUPPORT);
@@ -66,6 +79,7 @@ impl Filter {
             on_call(libc::SYS_sendto, &on_argument(5, BPF_JGE, 1, &notify)),
             // A network namespace does not confine this family.
             on_call(libc::SYS_socket, &on_argument(0, BPF_JEQ, libc::AF_VSOCK, &unknown_family)),
+            further_calls,
             finish(libc::SECCOMP_RET_ALLOW),
         ];
         let native = when(ARCHITECTURE, BPF_JEQ, AUDIT_ARCH, &native.concat());

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
+use std::path::Path;
 use std::sync::Arc;
 
 use libc::POLLIN;
@@ -10,11 +11,17 @@ use socket2::Socket;
 
 use super::call::{Address, Call, Response};
 use super::context::Context;
+use super::identity::Identity;
 use super::{gateway, relay, sys, unix};
 use crate::{Destination, Route};
 
 /// Receives the listener of the command's filter, and serves it until the processes are gone.
-pub fn serve(context: &Arc<Context>, command: UnixStream) -> io::Result<()> {
+/// A command in a container has an identity.
+pub fn serve(
+    context: &Arc<Context>,
+    command: UnixStream,
+    identity: Option<&Identity>,
+) -> io::Result<()> {
     if context.wait([sys::interest(&command, POLLIN)], None)?.is_none() {
         return Ok(());
     }
@@ -25,7 +32,7 @@ pub fn serve(context: &Arc<Context>, command: UnixStream) -> io::Result<()> {
         let _hold = context.clock.hold();
         if events & POLLIN != 0
             && let Some(call) = Call::receive(&listener)?
-            && let Err(error) = handle(context, &call).or_else(|error| call.fail(error))
+            && let Err(error) = handle(context, &call, identity).or_else(|error| call.fail(error))
         {
             context.router.failed(error);
         }
@@ -33,17 +40,23 @@ pub fn serve(context: &Arc<Context>, command: UnixStream) -> io::Result<()> {
     Ok(())
 }
 
-fn handle(context: &Arc<Context>, call: &Call) -> io::Result<()> {
+fn handle(context: &Arc<Context>, call: &Call, identity: Option<&Identity>) -> io::Result<()> {
+    let on_path = |path: &Path| match identity {
+        // A container has no sockets but its own.
+        Some(_) => Ok(Response::Continue),
+        None => unix::decide(context, call, path),
+    };
     let response = match call.number() {
+        _ if let Some(response) = identity.and_then(|identity| identity.decide(call)) => response,
         libc::SYS_listen => listen(context, call)?,
         libc::SYS_getpeername => get_peer_name(context, call)?,
         libc::SYS_sendto => match call.address(4)? {
-            Address::Path(path) => unix::decide(context, call, &path)?,
+            Address::Path(path) => on_path(&path)?,
             Address::Internet(_) | Address::Other => Response::Continue,
         },
         _ => match call.address(1)? {
             Address::Internet(address) => return connect(context, call, address),
-            Address::Path(path) => unix::decide(context, call, &path)?,
+            Address::Path(path) => on_path(&path)?,
             Address::Other => Response::Continue,
         },
     };

@@ -8,6 +8,8 @@
 //! in the namespace, so the processes can listen on those that they connect to. `sockets` tells
 //! where they do, and `unix` decides on sockets in the file system.
 //!
+//! A container gets its files from `root`, and has one `identity`.
+//!
 //! Only descriptors keep the namespaces alive, so nothing is left if this process is killed.
 //! `diagnosis` explains a failure to create them. All unsafe code is in `sys`.
 
@@ -18,12 +20,14 @@ mod diagnosis;
 mod dns;
 mod filter;
 mod gateway;
+mod identity;
 mod intercept;
 mod interfaces;
 mod mounts;
 mod names;
 mod namespaces;
 mod relay;
+mod root;
 mod sockets;
 mod sys;
 mod unix;
@@ -43,12 +47,15 @@ use socket2::{Domain, Socket, Type};
 use self::context::Context;
 use self::datagrams::Datagrams;
 use self::diagnosis::{Failure, during};
+use self::filter::Filter;
 use self::gateway::Gateway;
+use self::identity::Identity;
 use self::mounts::Binding;
 use self::names::Names;
 use self::namespaces::Namespaces;
+use self::root::Root;
 use self::sockets::Sockets;
-use crate::{Router, Unavailable};
+use crate::{Contained, Container, Router, Unavailable};
 
 /// A connection takes time only if the backlog of the listener is full.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -58,6 +65,29 @@ pub struct Network {
     context: Arc<Context>,
     /// The threads end when this is closed.
     _running: PipeWriter,
+}
+
+fn explain(action: &'static str) -> impl Fn(io::Error) -> Unavailable {
+    move |error| during(action)(error).explain()
+}
+
+/// Makes a command start in a container, and send the listener of its filter to a socket.
+fn contain(
+    command: &mut Command,
+    container: &Container,
+    namespaces: Arc<Namespaces>,
+    names: &Names,
+    socket: UnixStream,
+) -> io::Result<Contained> {
+    let (process_sender, process) = UnixStream::pair()?;
+    let (failure_sender, failure) = UnixStream::pair()?;
+    let mut root = Root::prepare(container, names.hosts_file(), process_sender, failure_sender)?;
+    let filter = if container.user == 0 { Filter::for_root() } else { Filter::new() };
+    sys::before_exec(command, move || {
+        sys::send_descriptor(&socket, &namespaces.confine(&filter)?)?;
+        root.enter()
+    });
+    Ok(Contained { process, failure })
 }
 
 impl Network {
@@ -89,12 +119,47 @@ impl Network {
         let namespaces = self.namespaces.clone();
         let bindings = replaced.iter().map(|(target, source)| Binding::new(source, target));
         let bindings = bindings.collect::<io::Result<Vec<Binding>>>()?;
+        let filter = Filter::new();
         sys::before_exec(command, move || {
-            let notifications = namespaces.confine()?;
+            let notifications = namespaces.confine(&filter)?;
             bindings.iter().try_for_each(Binding::apply)?;
             sys::send_descriptor(&sender, &notifications)
         });
-        self.context.spawn(move |context| intercept::serve(context, receiver))
+        self.context.spawn(move |context| intercept::serve(context, receiver, None))
+    }
+
+    /// Tries all steps with an empty image, in which only the program is then missing.
+    pub fn check_containers(directory: &Path) -> Result<(), Unavailable> {
+        let names = Names::new(0);
+        let namespaces = Arc::new(Namespaces::create(&names).map_err(Failure::explain)?);
+        let container = Container {
+            image: directory.join("image"),
+            writable_layer: directory.join("layer"),
+            scratch: directory.join("scratch"),
+            ..Container::default()
+        };
+        let mut command = Command::new("/missing");
+        let (sender, _receiver) = UnixStream::pair().map_err(explain("create a socket"))?;
+        let prepared = std::fs::create_dir_all(&container.image)
+            .and_then(|()| contain(&mut command, &container, namespaces, &names, sender));
+        let contained = prepared.map_err(explain("create a directory"))?;
+        let spawned = Clock::real().spawn_sibling(&mut command, None, &|| contained.take_process());
+        match (spawned, contained.take_failed_step()) {
+            (Err(error), Some(step)) => Err(diagnosis::explain_step(step, error)),
+            (Err(error), None) if error.kind() != io::ErrorKind::NotFound => {
+                Err(explain("start a container")(error))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub fn contain(&self, command: &mut Command, container: &Container) -> io::Result<Contained> {
+        let (sender, receiver) = UnixStream::pair()?;
+        let namespaces = self.namespaces.clone();
+        let contained = contain(command, container, namespaces, &self.context.names, sender)?;
+        let identity = Identity { group: container.group, other_id: container.other_id.clone() };
+        self.context.spawn(move |context| intercept::serve(context, receiver, Some(&identity)))?;
+        Ok(contained)
     }
 
     pub fn address(&self) -> Ipv4Addr {

@@ -11,7 +11,7 @@ use super::sys;
 /// A tmpfs covers this directory while the files are written, so that none is left on a disk.
 const STAGING: &CStr = c"/dev";
 /// Without `search`, resolvers append the domain of the host.
-const RESOLV_CONF: &str = "nameserver 127.0.0.1\nsearch .\noptions ndots:0\n";
+pub const RESOLV_CONF: &str = "nameserver 127.0.0.1\nsearch .\noptions ndots:0\n";
 
 struct Replacement {
     staged: &'static CStr,

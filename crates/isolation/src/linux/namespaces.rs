@@ -15,7 +15,6 @@ pub struct Namespaces {
     user: File,
     network: File,
     mounts: Mounts,
-    filter: Filter,
 }
 
 /// Maps every ID to itself, so that root keeps its access to the files of other users.
@@ -71,11 +70,12 @@ impl Namespaces {
         #[expect(clippy::disallowed_methods, reason = "the call is tried on this process")]
         let this = std::process::id();
         sys::duplicate(this, 0, user.as_raw_fd()).map_err(during("call pidfd_getfd"))?;
-        let new = Namespaces { user, network, mounts: Mounts::new(names), filter: Filter::new() };
+        let new = Namespaces { user, network, mounts: Mounts::new(names) };
         let interfaces = Interfaces::new(names.own_address);
         new.run(|| interfaces.configure()).map_err(during("configure the network"))?;
         new.run(|| new.mounts.apply()).map_err(during("mount a private /etc/resolv.conf"))?;
-        new.run(|| new.filter.install()).map_err(during("install a seccomp filter"))?;
+        let filter = Filter::new();
+        new.run(|| filter.install()).map_err(during("install a seccomp filter"))?;
         Ok(new)
     }
 
@@ -91,9 +91,9 @@ impl Namespaces {
     }
 
     /// Isolates the calling process without allocating. Returns the listener of its filter.
-    pub fn confine(&self) -> io::Result<OwnedFd> {
+    pub fn confine(&self, filter: &Filter) -> io::Result<OwnedFd> {
         self.enter()?;
         self.mounts.apply()?;
-        self.filter.install()
+        filter.install()
     }
 }

@@ -2,18 +2,21 @@
 #![expect(unsafe_code, reason = "the standard library lacks these calls")]
 
 use std::ffi::{CStr, c_int, c_long, c_ulong, c_void};
-use std::io;
+use std::io::{self, Write as _};
 use std::mem::zeroed;
 use std::os::fd::{AsRawFd, FromRawFd as _, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
-use std::ptr::{null, null_mut, without_provenance_mut};
+use std::ptr::{null_mut, without_provenance_mut};
 use std::time::Duration;
 
 use libc::{iovec, pollfd, seccomp_notif, seccomp_notif_resp, sock_filter, syscall};
 
 const CHILD_STACK_SIZE: usize = 256 * 1024;
+const OPEN_TREE_CLONE: c_int = 1;
+const MOVE_MOUNT_F_EMPTY_PATH: c_int = 0x04;
+const MOVE_MOUNT_T_SYMLINKS: c_int = 0x10;
 pub const NO_INTEREST: pollfd = pollfd { fd: -1, events: 0, revents: 0 };
 
 fn check(result: impl Into<c_long>) -> io::Result<c_long> {
@@ -89,7 +92,7 @@ pub fn before_exec(
     command: &mut Command,
     function: impl FnMut() -> io::Result<()> + Send + Sync + 'static,
 ) {
-    // SAFETY: The only caller makes nothing but system calls.
+    // SAFETY: The callers make nothing but system calls.
     unsafe { command.pre_exec(function) };
 }
 
@@ -115,9 +118,54 @@ pub fn enter(namespace: &impl AsRawFd) -> io::Result<()> {
 
 /// For a new file system, `source` is its type.
 pub fn mount(source: &CStr, target: &CStr, flags: c_ulong) -> io::Result<()> {
+    mount_with(source, target, flags, c"")
+}
+
+pub fn mount_with(source: &CStr, target: &CStr, flags: c_ulong, options: &CStr) -> io::Result<()> {
     let source = source.as_ptr();
+    let options = options.as_ptr().cast();
     // SAFETY: The call reads terminated strings.
-    check(unsafe { libc::mount(source, target.as_ptr(), source, flags, null()) }).map(drop)
+    check(unsafe { libc::mount(source, target.as_ptr(), source, flags, options) }).map(drop)
+}
+
+/// Returns a bind mount that is not attached yet.
+pub fn clone_tree(source: &CStr) -> io::Result<OwnedFd> {
+    let flags = OPEN_TREE_CLONE | libc::O_CLOEXEC | libc::AT_RECURSIVE;
+    // SAFETY: The call reads a terminated string, and returns a new descriptor.
+    unsafe { descriptor(syscall(libc::SYS_open_tree, libc::AT_FDCWD, source.as_ptr(), flags)) }
+}
+
+pub fn attach_tree(tree: &OwnedFd, target: &CStr) -> io::Result<()> {
+    let flags = MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS;
+    let tree = tree.as_raw_fd();
+    // SAFETY: The call reads terminated strings.
+    check(unsafe {
+        syscall(libc::SYS_move_mount, tree, c"".as_ptr(), libc::AT_FDCWD, target.as_ptr(), flags)
+    })
+    .map(drop)
+}
+
+/// The old root is then out of reach.
+pub fn make_current_directory_root() -> io::Result<()> {
+    // SAFETY: The call reads terminated strings.
+    check(unsafe { syscall(libc::SYS_pivot_root, c".".as_ptr(), c".".as_ptr()) })?;
+    unmount(c".")
+}
+
+/// Returns in a copy of this forked process, which has the same parent, leads a session, and is
+/// PID 1 of a new namespace. This process writes the ID of that copy to a socket, and exits.
+pub fn continue_as_init(mut socket: &UnixStream) -> io::Result<()> {
+    unshare(libc::CLONE_NEWPID)?;
+    let flags = c_long::from(libc::CLONE_PARENT | libc::SIGCHLD);
+    // SAFETY: Without a stack, the call is a fork. This process has one thread.
+    let id = check(unsafe { syscall(libc::SYS_clone, flags, 0_u64, 0_u64, 0_u64, 0_u64) })?;
+    if let Ok(id @ 1..) = u32::try_from(id) {
+        let _ = socket.write_all(&id.to_ne_bytes());
+        // SAFETY: The argument is a number.
+        unsafe { libc::_exit(0) };
+    }
+    // SAFETY: The call has no arguments.
+    check(unsafe { libc::setsid() }).map(drop)
 }
 
 pub fn unmount(target: &CStr) -> io::Result<()> {

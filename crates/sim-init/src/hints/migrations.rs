@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::compose;
 use super::spring::Spring;
-use crate::repository::{File, Repository};
+use crate::repository::{File, Repository, normalize};
 use crate::text::{capture_all, contains_any, distinct, has_word, is_listed, regex, shared_words};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -94,6 +94,20 @@ fn script(files: &[&File]) -> Option<Script> {
     let text = if is_verbatim { first.text.clone() } else { parts.collect::<Vec<_>>().join("\n") };
     let is_useful = regex!(r"(?i)create\s+(table|schema|extension)").is_match(&text);
     is_useful.then(|| Script { origin: origin.display().to_string(), text, is_verbatim })
+}
+
+/// Returns the SQL files that are at or in some absolute paths, as one script.
+pub fn of_paths(repository: &Repository, paths: &[&Path]) -> Option<Script> {
+    let files = paths.iter().flat_map(|path| {
+        let mut files = Vec::from_iter(repository.with_extension("sql"));
+        files.retain(|file| {
+            let absolute = normalize(&repository.current.join(&file.path));
+            absolute == *path || absolute.parent() == Some(path)
+        });
+        files.sort_by_key(|file| file.name());
+        files
+    });
+    script(&Vec::from_iter(files))
 }
 
 fn migrates_itself(repository: &Repository, spring: &Spring) -> bool {

@@ -276,10 +276,13 @@ impl<'a> Evidence<'a> {
         let is_interrupted = self.was_interrupted(done.by);
         let failure = failed.and_then(|call| call.failure.as_ref());
         // After SIGTERM, it makes no further call, and only the rest of this input shows that.
-        let has_finished = failure.zip(self.terminated(done.by)).is_some_and(|(failure, signal)| {
-            let later = failure.at.max(signal)..=done.at;
-            history.batches_of(input).any(|batch| batch.by == *done.by && later.contains(&batch.at))
-        });
+        let has_finished =
+            failure.zip(self.terminated(done.by)).is_some_and(|(failure, signal)| {
+                let later = failure.at.max(signal)..=done.at;
+                history
+                    .batches_of(input)
+                    .any(|batch| batch.by == *done.by && later.contains(&batch.at))
+            });
         let has_continued = !is_interrupted
             || has_finished
             || history.calls.iter().any(|call| call.by == *done.by && call.at > done.at);

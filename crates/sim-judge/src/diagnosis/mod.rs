@@ -6,6 +6,7 @@
 //! `store_error`, `expiry` and `crash` have those that depend on what a store guarantees.
 //! `ordering` has those in the order of commits and inputs, and `race` those of two handlers.
 //! `invariant` and `outcome` apply to the rules of a test file, and follow a whole `entity`.
+//! `container` has the causes of an image, which need reruns.
 //! `step` finds where a pipeline lost an input, and `fix` and `idiom` word the advice.
 //! `timeline` and `calls` list the facts about one affected input.
 
@@ -13,6 +14,7 @@ mod affected;
 mod blocked;
 mod calls;
 mod check;
+mod container;
 mod crash;
 mod dependency;
 mod dropped;
@@ -59,6 +61,7 @@ use crate::history::{BadRows, Batch, Event, EventKind, History, Name, describe_d
 use crate::instance::Instance;
 use crate::verdict::{Judgment, Problem, Violation, bad_rows, unfinished};
 pub use affected::{AffectedInput, affected_inputs};
+pub use container::container_fact;
 use fix::Fix;
 pub(crate) use invariant::diagnose_invariant;
 pub use known_issue::KnownIssue;

@@ -2,7 +2,7 @@
 //!
 //! `frames` reads the files that a line mentions, and `sources` finds them in the user's project.
 //! `logged` picks the lines for one input, and `threads` reads a thread dump. A place always comes
-//! from what the application has printed. No source file is read.
+//! from what the application has printed. No source file is parsed.
 
 mod frames;
 mod logged;

@@ -1,8 +1,11 @@
 //! Tells which of the files that a log mentions belong to the user's project.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+
+use seedlog_image::Image;
 
 use super::frames;
 use crate::trial::Note;
@@ -63,12 +66,28 @@ impl Sources {
         matching.next().filter(|_| matching.next().is_none()).cloned()
     }
 
+    /// Returns the only file of the project with the name and the content of one in an image.
+    fn original_of(&self, copy: &Path) -> Option<PathBuf> {
+        let files = self.files.get_or_init(|| self.list());
+        let content = fs::read(copy).ok()?;
+        let mut matching = files.iter().filter(|file| {
+            file.file_name() == copy.file_name()
+                && fs::read(self.root.join(file)).is_ok_and(|own| own == content)
+        });
+        matching.next().filter(|_| matching.next().is_none()).cloned()
+    }
+
     /// Returns the project's file for each path in a log that has one.
-    pub fn mentioned_in(&self, log: &[Note]) -> BTreeMap<String, String> {
+    pub fn mentioned_in(&self, log: &[Note], images: &[&Image]) -> BTreeMap<String, String> {
         let frames = log.iter().flat_map(|note| frames::in_text(&note.message));
         let paths = BTreeSet::from_iter(frames.map(|frame| frame.path)).into_iter();
         let files = paths.filter_map(|path| {
-            let file = self.resolve(Path::new(&path))?;
+            let mentioned = Path::new(&path);
+            let copy = images.iter().find_map(|image| image.locate(mentioned));
+            let file = match copy.filter(|_| mentioned.is_absolute()) {
+                Some(copy) => self.original_of(&copy)?,
+                None => self.resolve(mentioned)?,
+            };
             Some((path, file.display().to_string()))
         });
         files.collect()

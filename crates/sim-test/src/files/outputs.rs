@@ -117,7 +117,8 @@ impl<'a> OutputFiles<'a> {
         let scope = test.judged_scope();
         let mut found = Vec::new();
         for (label, file) in history.files.iter().filter(|_| read.len() > 1) {
-            let is_candidate = file.may_be_output(label) && !scope.waives(&Subject::File(label.clone()));
+            let is_candidate =
+                file.may_be_output(label) && !scope.waives(&Subject::File(label.clone()));
             let Some(Ok(mut tables)) = is_candidate.then(|| files.tokens_in(label)) else {
                 continue;
             };

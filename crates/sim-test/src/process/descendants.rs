@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirEntry};
 use std::io::{self, BufRead as _, BufReader};
 use std::net::{IpAddr, SocketAddr};
+use std::ops::BitOr;
 use std::os::unix::fs::{DirEntryExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
@@ -15,8 +16,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use nix::sys::signal::Signal;
 use nix::unistd::Pid;
-use seedlog_clock::{Clock, Observer};
+use seedlog_clock::{Clock, FindSibling, Observer};
 use seedlog_stores::lock_spawning;
 
 use super::lock;
@@ -86,16 +88,14 @@ impl Tracker {
         command: &mut Command,
         clock: &Clock,
         observer: Option<Arc<dyn Observer>>,
+        find_sibling: FindSibling<'_>,
     ) -> io::Result<Spawned> {
         let number = self.started.fetch_add(1, Ordering::Relaxed) % MAX_TAGS;
         let tag = ProcessTag(self.prefix * MAX_TAGS + number);
         let _spawning = lock_spawning();
         let previous = replace_limit(tag.0);
         let is_marked = ProcessTag::of(Pid::this()) == Some(tag);
-        let child = match observer {
-            Some(observer) => clock.spawn_observed(command, observer),
-            None => clock.spawn(command),
-        };
+        let child = clock.spawn_sibling(command, observer, find_sibling);
         if let Some(previous) = previous {
             replace_limit(previous);
         }
@@ -208,6 +208,22 @@ impl Process {
         if !has_statistics {
             by_thread.insert(self.id.as_raw(), self.cpu_time);
         }
+    }
+
+    pub fn program(&self) -> Option<String> {
+        let name = fs::read(format!("/proc/{}/comm", self.id)).ok()?;
+        Some(String::from_utf8_lossy(&name).trim_end().escape_debug().to_string())
+    }
+
+    /// Returns whether it handles, blocks or ignores a signal.
+    pub fn survives(&self, signal: Signal) -> bool {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.id)).unwrap_or_default();
+        let fields = status.lines().filter_map(|line| line.split_once(':'));
+        let sets = fields.filter(|(name, _)| ["SigCgt", "SigBlk", "SigIgn"].contains(name));
+        let mask =
+            sets.flat_map(|(_, set)| u64::from_str_radix(set.trim(), 16)).fold(0, BitOr::bitor);
+        (1..=64)
+            .any(|number| mask >> (number - 1) & 1 == 1 && Signal::try_from(number) == Ok(signal))
     }
 
     fn descriptors(&self) -> impl Iterator<Item = DirEntry> + use<> {

@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 
-use seedlog_isolation::Network;
+use seedlog_isolation::{Container, Network};
 
 use super::{ProcessError, replace_file, shell};
 use crate::secrets::VARIABLE_PREFIX;
-use crate::spec::{Test, Transport};
+use crate::spec::{Deployment, Test, Transport};
 
 /// The variables that get the address of the cluster. A more specific Spring property overrides a
 /// general one, so all are set. The binders' `configuration` is missing because Spring Cloud Stream
@@ -69,6 +69,13 @@ const PORT_OVERRIDES: &[&str] = &["SERVER_PORT", "QUARKUS_HTTP_PORT"];
 /// A private network cannot reach these proxies, and they would hide the names of the servers.
 const PROXY_VARIABLES: &[&str] = &["http_proxy", "https_proxy", "all_proxy", "grpc_proxy"];
 
+/// The container of one command.
+#[derive(Clone)]
+pub struct InImage {
+    pub deployment: Deployment,
+    pub container: Container,
+}
+
 /// What a command learns about its trial. It has passwords, so it does not implement `Debug`.
 #[derive(Clone, Default)]
 pub struct Parameters {
@@ -78,6 +85,7 @@ pub struct Parameters {
     pub file_variables: BTreeMap<String, String>,
     /// The private network of `--isolate`.
     pub network: Option<Arc<Network>>,
+    pub image: Option<InImage>,
     /// The placeholders and the variables for TLS.
     pub trust: seedlog_logins::Trust,
     /// `{bootstrap}`.
@@ -149,15 +157,27 @@ impl Parameters {
         }
     }
 
+    /// Returns the variables that a command has without the test. A container has none of the host.
+    fn inherited(&self) -> BTreeMap<String, String> {
+        if let Some(image) = &self.image {
+            return image.deployment.variables.clone();
+        }
+        let text = |value: OsString| value.to_string_lossy().into_owned();
+        let mut all: BTreeMap<String, String> =
+            std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect();
+        all.extend(self.redirected.iter().map(|(name, value)| (name.clone(), self.fill(value))));
+        all
+    }
+
     /// Sets the environment of a command.
     pub(super) fn export(&self, command: &mut Command, test: &Test) -> Result<(), ProcessError> {
-        command.envs(&self.file_variables);
-        for (name, _) in std::env::vars_os() {
-            if is_spring_alias(&name.to_string_lossy()) {
-                command.env(name, &self.bootstrap);
-            }
+        let inherited = self.inherited();
+        let aliases = inherited.keys().filter(|name| is_spring_alias(name));
+        if self.image.is_none() {
+            command.envs(&self.file_variables).env("TMPDIR", &self.temporary);
+            command.envs(self.redirected.keys().map(|name| (name, &inherited[name])));
         }
-        command.envs(self.redirected.iter().map(|(name, value)| (name, self.fill(value))));
+        command.envs(aliases.map(|name| (name, &self.bootstrap)));
         let mut set = |names: &[&str], value: &str| {
             command.envs(names.iter().map(|name| (name, value)));
         };
@@ -166,7 +186,7 @@ impl Parameters {
         // Without a schema for the built-in registry, one that the user has named stays in use.
         if test.spec.has_schema()
             || test.options.step.iter().any(|step| step.has_schema())
-            || REGISTRY_VARIABLES.iter().all(|it| std::env::var_os(it).is_none())
+            || REGISTRY_VARIABLES.iter().all(|name| !inherited.contains_key(*name))
         {
             set(REGISTRY_VARIABLES, &self.registry);
         }
@@ -181,7 +201,10 @@ impl Parameters {
         }
         if !test.spec.http.is_empty() || test.options.s3 {
             let names = ["no_proxy", "NO_PROXY"];
-            let hosts = names.iter().flat_map(std::env::var).chain(["127.0.0.1".into()]);
+            let hosts = names
+                .iter()
+                .flat_map(|name| inherited.get(*name).cloned())
+                .chain(["127.0.0.1".into()]);
             set(&names, &hosts.collect::<Vec<String>>().join(","));
         }
         // The first store wins a variable that several have.
@@ -194,16 +217,17 @@ impl Parameters {
         for name in PROXY_VARIABLES.iter().filter(|_| self.network.is_some()) {
             command.env_remove(name).env_remove(name.to_uppercase());
         }
-        command.envs(&self.trust.variables);
+        command.envs(self.trust.variables_over(&inherited));
         command.env("SEEDLOG_DIR", &self.directory).env("SEEDLOG_INPUTS", &self.inputs);
         if let Some(number) = self.instance {
             command.env("SEEDLOG_INSTANCE", number.to_string());
         }
-        command.env("TMPDIR", &self.temporary).env("JAVA_TOOL_OPTIONS", self.java_options()?);
+        let java_options = self.java_options(&inherited)?;
+        command.env("JAVA_TOOL_OPTIONS", &java_options);
         for (name, value) in self.variables.iter().filter_map(|it| it.split_once('=')) {
             let mut text = OsString::new();
             if name == "JAVA_TOOL_OPTIONS" {
-                text.extend([self.java_options()?, " ".into()]);
+                text.push(format!("{java_options} "));
             }
             text.push(self.fill(value));
             command.env(name, text);
@@ -211,9 +235,20 @@ impl Parameters {
         Ok(())
     }
 
-    /// Returns the options of a JVM, and creates its temporary directory. Each instance has its
+    fn java_options(&self, inherited: &BTreeMap<String, String>) -> Result<String, ProcessError> {
+        let mut options = Vec::new();
+        if self.image.is_none() {
+            options.push(format!("-Djava.io.tmpdir={}", self.java_directory()?));
+        }
+        options.push("-XX:TieredStopAtLevel=1".into());
+        // The last occurrence of an option wins.
+        options.extend(inherited.get("JAVA_TOOL_OPTIONS").cloned());
+        Ok(options.join(" "))
+    }
+
+    /// Creates the temporary directory of a JVM, and returns its quoted path. Each instance has its
     /// own, because the default `state.dir` of Kafka Streams is in it.
-    fn java_options(&self) -> Result<OsString, ProcessError> {
+    fn java_directory(&self) -> Result<String, ProcessError> {
         let mut directory = self.temporary.clone();
         if let Some(number) = self.instance {
             directory.push(format!("instance-{number}"));
@@ -226,16 +261,7 @@ impl Parameters {
         if path.contains(|it: char| it.is_whitespace() || it == '"' || it == '\'') {
             path = format!("\"{}\"", path.replace('"', "\"'\"'\""));
         }
-        let mut options =
-            OsString::from(format!("-Djava.io.tmpdir={path} -XX:TieredStopAtLevel=1"));
-        // The last occurrence of an option wins.
-        let redirected =
-            self.redirected.get("JAVA_TOOL_OPTIONS").map(|value| self.fill(value).into());
-        if let Some(inherited) = redirected.or_else(|| std::env::var_os("JAVA_TOOL_OPTIONS")) {
-            options.push(" ");
-            options.push(inherited);
-        }
-        Ok(options)
+        Ok(path)
     }
 }
 

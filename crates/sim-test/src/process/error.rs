@@ -16,6 +16,15 @@ pub enum ProcessError {
     Write { path: PathBuf, source: io::Error },
     #[error("cannot run {program:?}{}: {source}; check the command", location(directory))]
     Spawn { program: String, directory: PathBuf, source: io::Error },
+    #[error("{name}: cannot {} in its container: {source}", step.action())]
+    Container { name: String, step: seedlog_isolation::Step, source: io::Error },
+    #[error(
+        "{name}: cannot run {program:?} in its image: {source}; check that the image has that \
+         program, and the interpreter or the C library that it needs"
+    )]
+    Entrypoint { name: String, program: String, source: io::Error },
+    #[error(transparent)]
+    Command(#[from] crate::spec::InvalidContainer),
     #[error("{name}: the command {reason}{last_output}")]
     Failed { name: String, reason: CommandFailure, last_output: String },
     #[error("cannot create {}: {source}", path.display())]

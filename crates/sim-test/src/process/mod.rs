@@ -37,7 +37,7 @@ pub use self::addresses::{Endpoint, Host};
 use self::descendants::Tracker;
 pub use self::descendants::{is_internal_file, other_server};
 pub use self::dialog::{Dialog, DialogError};
-pub use self::environment::{Parameters, preset_variables, with_variables};
+pub use self::environment::{InImage, Parameters, preset_variables, with_variables};
 use self::error::CommandFailure;
 pub use self::error::ProcessError;
 pub use self::group::Group;
@@ -168,8 +168,11 @@ impl Workspace {
         test: &Test,
         parameters: &Parameters,
     ) -> Result<Group<'_>, ProcessError> {
-        let directory = &overlay::working_directory(test, parameters)?;
-        let is_script = shell::is_script(words, directory);
+        let directory = &match parameters.image {
+            Some(_) => PathBuf::from("."),
+            None => overlay::working_directory(test, parameters)?,
+        };
+        let is_script = parameters.image.is_none() && shell::is_script(words, directory);
         let parameters = Some(parameters);
         let prepare = &|_: &mut Command| Ok(());
         self.start(
@@ -197,12 +200,20 @@ impl Workspace {
             Some(parameters) => parameters.value_of(name),
             None => environment::variable(name),
         };
+        let fill = |word: &str| shell::fill(word, launch.is_script, &value_of);
+        let image = launch.parameters.and_then(|parameters| parameters.image.as_ref());
         let mut words = Vec::new();
         if launch.is_script {
             words.extend(["/bin/sh".to_owned(), "-c".to_owned()]);
         }
-        words.extend(launch.words.iter().map(|it| shell::fill(it, launch.is_script, &value_of)));
+        match image {
+            Some(image) => words = image.deployment.words(launch.words, fill)?,
+            None => words.extend(launch.words.iter().map(|word| fill(word))),
+        }
         let mut command = Command::new(&words[0]);
+        if let Some(image) = image {
+            command.env_clear().envs(&image.deployment.variables);
+        }
         command.args(&words[1..]).current_dir(launch.directory).process_group(0);
         command.stdin(Stdio::null()).env("PYTHONUNBUFFERED", "1");
         if test.dumps_threads {
@@ -214,27 +225,40 @@ impl Workspace {
         let clock =
             launch.parameters.map(|parameters| parameters.clock.clone()).unwrap_or_default();
         let observer = launch.parameters.and_then(|parameters| parameters.observer.clone());
-        let spawn = move || -> io::Result<_> {
+        let mut contained = None;
+        let spawn = || -> io::Result<_> {
             (launch.prepare)(&mut command)?;
             if let Some(path) = launch.parameters.and_then(|it| it.stdin.as_ref()) {
                 command.stdin(std::fs::File::open(path)?);
             }
             if let Some(parameters) = launch.parameters.filter(|_| test.options.isolate) {
                 let network = parameters.network.as_ref().expect("an isolated trial has networks");
-                network.isolate_with_files(&mut command, &parameters.trust.replaced_files)?;
+                match image {
+                    Some(image) => {
+                        contained = Some(network.contain(&mut command, &image.container)?)
+                    }
+                    None => network
+                        .isolate_with_files(&mut command, &parameters.trust.replaced_files)?,
+                }
             }
             let (reader, writer) = io::pipe()?;
             let stdout = if launch.captures { Stdio::piped() } else { writer.try_clone()?.into() };
-            let spawned =
-                self.tracker.spawn(command.stdout(stdout).stderr(writer), &clock, observer)?;
+            command.stdout(stdout).stderr(writer);
+            let find_sibling = || contained.as_ref()?.take_process();
+            let spawned = self.tracker.spawn(&mut command, &clock, observer, &find_sibling)?;
             // This closes the writing end of the pipe in this process.
             drop(command);
             Ok(Group::new(self, spawned, reader, test.secrets.clone(), clock))
         };
-        spawn().map_err(|source| ProcessError::Spawn {
-            program: test.redact(&words[0]),
-            directory: launch.directory.into(),
-            source,
+        spawn().map_err(|source| {
+            let program = test.redact(&words[0]);
+            let Some(name) = image.map(|image| image.deployment.name.clone()) else {
+                return ProcessError::Spawn { program, directory: launch.directory.into(), source };
+            };
+            match contained.and_then(|contained| contained.take_failed_step()) {
+                Some(step) => ProcessError::Container { name, step, source },
+                None => ProcessError::Entrypoint { name, program, source },
+            }
         })
     }
 

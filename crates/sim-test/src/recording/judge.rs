@@ -143,6 +143,7 @@ impl Judge<'_> {
             found_after,
             waited,
             threads,
+            container_cause,
         } = confirmation.clone();
         let mut failures = Vec::new();
         for id in &evidence {
@@ -155,7 +156,11 @@ impl Judge<'_> {
             failures.extend(found.find(|suspect| suspect.diagnosis.violation == violation));
         }
         let reruns = Reruns { reproduced: reruns.reproduced.min(failures.len()), ..reruns };
-        let failure = failures.into_iter().min_by_key(|failure| failure.example.trial.id != shown);
+        let mut failure =
+            failures.into_iter().min_by_key(|failure| failure.example.trial.id != shown);
+        if let Some((failure, cause)) = failure.as_mut().zip(container_cause) {
+            failure.diagnosis.narrow_to(cause, &failure.example.trial);
+        }
         Ok(failure.map(|Suspect { diagnosis, example, measurement, .. }| Finding {
             diagnosis,
             trial: example.trial,

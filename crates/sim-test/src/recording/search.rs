@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::clock::ClockKind;
 use crate::code::Threads;
 use crate::coverage::{Entry, Example};
+use crate::diagnosis::Cause;
 use crate::fault::Fault;
 use crate::report::Settings;
 use crate::scope::Scope;
@@ -38,6 +39,9 @@ pub struct Confirmation {
     pub waited: Duration,
     #[serde(default)]
     pub threads: Threads,
+    /// The cause that further reruns have shown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub container_cause: Option<Cause>,
 }
 
 impl Confirmation {
@@ -51,6 +55,8 @@ impl Confirmation {
             found_after: finding.found_after,
             waited: finding.waited,
             threads: finding.threads.clone(),
+            container_cause: Some(finding.diagnosis.cause)
+                .filter(|cause| Cause::OF_CONTAINERS.contains(cause)),
         }
     }
 }

@@ -166,9 +166,7 @@ fn summary(
     for operation in polls.filter(|operation| operation.access == Access::Read) {
         rows.push(("empty", format!("{} {operation} found nothing", operation.dependency)));
     }
-    for (path, _) in
-        history.files.iter().filter(|(path, file)| file.may_be_output(path))
-    {
+    for (path, _) in history.files.iter().filter(|(path, file)| file.may_be_output(path)) {
         rows.push(("file", format!("{path} has tokens")));
     }
     if let Some(Obstacle { seen, error, step, .. }) = obstacle {

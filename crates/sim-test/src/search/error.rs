@@ -28,6 +28,8 @@ pub enum SearchError {
     #[error(transparent)]
     Workspace(#[from] ProcessError),
     #[error(transparent)]
+    Image(#[from] crate::spec::ImageError),
+    #[error(transparent)]
     Isolation(#[from] seedlog_isolation::Unavailable),
     #[error(transparent)]
     Dependency(#[from] DependencyError),

@@ -47,6 +47,16 @@ fn run<T>(
     }
 }
 
+/// Unpacks the images of a test, and returns the names of the variables that they set.
+///
+/// # Errors
+/// Returns why an image cannot be used.
+pub fn image_variables(test: &Test, console: &Console<'_>) -> Result<Vec<String>, FirstRunError> {
+    let deployments = test.load_images(console.progress, &console.is_interrupted);
+    let deployments = deployments.map_err(|error| test.redact(&error.to_string()))?;
+    Ok(deployments.into_values().flat_map(|deployment| deployment.variables.into_keys()).collect())
+}
+
 fn obstacle(found: &Discovered) -> Option<Obstacle> {
     let mut files = found.trial.history.files.iter();
     let has_files = files.any(|(path, file)| file.may_be_output(path));

@@ -49,7 +49,7 @@ pub use accept::is_acceptable;
 pub use confirm::{Suspect, suspects};
 pub use error::SearchError;
 use fallback::Fallback;
-pub use first_run::{FirstRunError, first_run, try_inputs};
+pub use first_run::{FirstRunError, first_run, image_variables, try_inputs};
 pub use measure::{Measurement, measure};
 use monitor::Monitor;
 pub use monitor::Times;
@@ -256,8 +256,14 @@ fn with_context<T>(
         seedlog_isolation::Network::check()?;
     }
     let workspace = Workspace::new(console.is_interrupted)?;
+    let mut test = test.clone();
+    if test.options.has_images() {
+        seedlog_isolation::Network::check_containers(&workspace.directory.join("check"))?;
+        test.deployments = test.load_images(console.progress, &console.is_interrupted)?.into();
+    }
+    let test = &test;
     // The inputs may need what the setup command creates.
-    let first = if test.options.setup.is_some() { &Test::without_options()? } else { test };
+    let first = if test.options.has_setup() { &Test::without_options()? } else { test };
     let mut inputs = crate::inputs::build(first, &workspace)?;
     let mut stores = start_dependencies(test, console)?;
     let postgres = postgres_server(&stores);
@@ -286,8 +292,8 @@ fn with_context<T>(
         first_write: &Mutex::new(None),
     };
     let mut test = test.clone();
-    if let Some(command) = &without_stores.test.options.setup {
-        test = set_up(&without_stores, command, &mut stores, console)?;
+    if test.options.has_setup() {
+        test = set_up(&without_stores, &mut stores, console)?;
         inputs = crate::inputs::build(&test, &workspace)?;
     }
     test.secrets.extend(inputs.secrets());
@@ -298,13 +304,12 @@ fn with_context<T>(
 /// Runs the command of `--setup`, and returns the test that starts with its results.
 fn set_up(
     context: &Context<'_>,
-    command: &str,
     stores: &mut [PreparedStore],
     console: &Console<'_>,
 ) -> Result<Test, SearchError> {
     let test = &context.test.for_setup();
     let setup = Context { test, stores, clock: ClockKind::Real, ..*context };
-    let result = run_setup(&setup, command, console.progress)?;
+    let result = run_setup(&setup, console.progress)?;
     for (prepared, server) in stores.iter_mut().zip(result.servers) {
         (console.progress)(&format!("saving the data of {}", prepared.product.name));
         prepared.store.keep(server).map_err(SearchError::Store)?;
@@ -495,6 +500,7 @@ impl Search<'_> {
         for finding in &mut results.findings {
             self.compare_with_real_clock(baseline, finding)?;
             self.dump_threads(baseline, finding)?;
+            self.find_container_cause(baseline, finding)?;
         }
         Ok(())
     }

@@ -58,7 +58,7 @@ impl Accepted {
         let fault = main_fault(faults)?;
         let call = fault.call.as_ref().filter(|_| place.is_none());
         Some(Accepted {
-            cause: vec![diagnosis.cause.id().into()],
+            cause: vec![diagnosis.cause_in_trial().id().into()],
             output: diagnosis.outputs.clone(),
             place: place.map(Place::to_string),
             call: call.map(|point| point.operation.clone()),

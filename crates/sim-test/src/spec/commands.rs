@@ -9,8 +9,8 @@ use serde::Serialize;
 
 use super::error::SpecError;
 use super::stores::placeholders;
-use super::upgrade::Upgrade;
-use super::{Process, SearchOptions, Spec, Test, dotenv, is_url};
+use super::upgrade::{Upgrade, Words};
+use super::{ContainerOptions, Process, SearchOptions, SetupJob, Spec, Test, dotenv, is_url};
 use crate::claim::Kind;
 use crate::clock::Schedule;
 use crate::fault::Fault;
@@ -53,6 +53,20 @@ fn commands<'a>(
     environments.push(environment("env".into(), &mut spec.env));
     for command in options.upgrade.iter_mut().flat_map(Upgrade::commands_mut) {
         add("upgrade", Syntax::of_command(command, directory), command);
+    }
+    let mut containers = Vec::from_iter(options.containers.values_mut());
+    containers.push(&mut options.container);
+    for SetupJob { name, command, env, container } in &mut options.setup_jobs {
+        add(&format!("command of {name}"), Syntax::of_command(command, directory), command);
+        environments.push(environment(format!("env of {name}"), env));
+        containers.push(container);
+    }
+    for ContainerOptions { image, entrypoint, volume, .. } in containers {
+        add("image", Syntax::Arguments, image.as_mut_slice());
+        add("volume", Syntax::Arguments, volume);
+        if let Some(Words(words)) = entrypoint {
+            add("entrypoint", Syntax::of_command(words, directory), words);
+        }
     }
     add("setup", Syntax::Script, options.setup.as_mut_slice());
     add("reset", Syntax::Script, spec.reset.as_mut_slice());
@@ -205,7 +219,7 @@ impl Test {
         let files = dotenv::nearby(
             programs.chain([self.application_directory.clone(), self.directory.clone()]),
         );
-        for variables in files.iter().chain([&self.file_variables]) {
+        for variables in files.iter().chain([&self.all_file_variables]) {
             let mut found = secrets::in_variables(variables);
             self.secrets.add_logins(&found);
             found.retain(|secret| !public.contains(secret));

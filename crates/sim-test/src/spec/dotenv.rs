@@ -29,7 +29,6 @@ pub fn read_files(files: &[String], directory: &Path) -> Result<Variables, SpecE
             read.map_err(|source| SpecError::UnreadableEnvFile { file: file.clone(), source })?,
         );
     }
-    variables.retain(|name, _| std::env::var_os(name).is_none());
     Ok(variables)
 }
 

@@ -90,7 +90,9 @@ pub fn check_variables(
     options: &SearchOptions,
     in_files: &Variables,
 ) -> Result<(), SpecError> {
-    for assignment in spec.env.iter().chain(spec.process.iter().flat_map(|it| &it.env)) {
+    let of_processes = spec.process.iter().flat_map(|process| &process.env);
+    let of_jobs = options.setup_jobs.iter().flat_map(|job| &job.env);
+    for assignment in spec.env.iter().chain(of_processes).chain(of_jobs) {
         match assignment.split_once('=') {
             Some((name, value)) if !name.is_empty() && !assignment.contains('\0') => {
                 check_placeholders(spec, options, value, in_files)

@@ -18,6 +18,8 @@ use crate::secrets::UnreadableFile;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SpecError {
+    #[error(transparent)]
+    Container(#[from] super::InvalidContainer),
     #[error("env-file: {file} cannot be read: {source}; create it, or set its variables instead")]
     UnreadableEnvFile { file: String, source: io::Error },
     #[error("{place}: {source}")]
@@ -55,7 +57,7 @@ pub enum SpecError {
     Duration { key: String, text: String },
     #[error("budget: expected a duration such as 90s or 10m, or essential or full; found {0:?}")]
     Budget(String),
-    #[error("name the application after `--`, as in `-- python billing.py`")]
+    #[error("name the application after `--`, as in `-- python billing.py`, or pass --image")]
     NoCommand,
     #[error("give either a command or [[test.process]] tables, not both")]
     CommandAndProcesses,

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer, Error, ValueDeserializer};
 
+use super::container::{CONTAINER_KEYS, ContainerOptions, SetupJob};
 use super::error::SpecError;
 use super::upgrade::{Upgrade, Words};
 use super::{SearchOptions, Spec};
@@ -16,6 +17,7 @@ use crate::claim::Kind;
 /// The keys of `[test]` that belong to [`SearchOptions`].
 const OPTION_KEYS: &[&str] = &[
     "accept",
+    "containers",
     "liveness",
     "s3",
     "setup",
@@ -107,6 +109,48 @@ fn take_upgrades(test: &mut DeTable<'_>) -> Result<BTreeMap<String, Words>, Erro
     Ok(upgrades)
 }
 
+/// Removes the keys about its image from a table.
+fn take_container(table: &mut Spanned<DeValue<'_>>) -> Result<ContainerOptions, Error> {
+    let options = ContainerOptions::deserialize(ValueDeserializer::from(table.clone()))?;
+    if let DeValue::Table(table) = table.get_mut() {
+        CONTAINER_KEYS.iter().for_each(|key| drop(table.remove(*key)));
+    }
+    Ok(options)
+}
+
+/// The keys of `[test]` and of its tables that are about images.
+#[derive(Default)]
+struct Images {
+    common: ContainerOptions,
+    by_process: BTreeMap<String, ContainerOptions>,
+    jobs: Vec<SetupJob>,
+}
+
+fn take_images(root: &mut DeTable<'_>) -> Result<Images, Error> {
+    let mut images = Images::default();
+    let Some(test) = root.get_mut("test") else { return Ok(images) };
+    if !test.get_ref().is_table() {
+        return Ok(images);
+    }
+    images.common = take_container(test)?;
+    let DeValue::Table(test) = test.get_mut() else { return Ok(images) };
+    if test.get("setup").is_some_and(|setup| setup.get_ref().is_array())
+        && let Some(jobs) = test.remove("setup")
+    {
+        images.jobs = Vec::deserialize(ValueDeserializer::from(jobs))?;
+    }
+    if let Some(DeValue::Array(processes)) = test.get_mut("process").map(Spanned::get_mut) {
+        for process in processes.iter_mut().filter(|process| process.get_ref().is_table()) {
+            let options = take_container(process)?;
+            let name = process.get_ref().get("name").and_then(|name| name.get_ref().as_str());
+            if let Some(name) = name.filter(|_| options != ContainerOptions::default()) {
+                images.by_process.insert(name.into(), options);
+            }
+        }
+    }
+    Ok(images)
+}
+
 pub fn parse(path: &Path, text: &str) -> Result<File, SpecError> {
     let describe = |error: Error| describe_error(path, text, &error);
     let mut root = DeTable::parse(text).map_err(describe)?;
@@ -114,10 +158,14 @@ pub fn parse(path: &Path, text: &str) -> Result<File, SpecError> {
     let mut cluster = scenario.clone();
     let changed = take_claim(path, &mut cluster, Kind::Changed)?;
     take_claim(path, &mut cluster, Kind::Stuck)?;
+    let images = take_images(root.get_mut()).map_err(describe)?;
     let mut options: SearchOptions = Root::deserialize(Deserializer::from(root.clone()))
         .map_err(describe)?
         .test
         .unwrap_or_default();
+    options.container = images.common;
+    options.containers.extend(images.by_process);
+    options.setup_jobs = images.jobs;
     let places = |key, main_keys: &[&str]| {
         lines_of_tables(text, root.get_ref(), key, main_keys)
             .into_iter()

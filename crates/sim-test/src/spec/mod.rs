@@ -5,6 +5,7 @@ mod budget;
 mod claims;
 mod classes;
 mod commands;
+mod container;
 mod dependency;
 mod dotenv;
 mod environment;
@@ -13,6 +14,7 @@ mod file;
 mod fixtures;
 mod format;
 mod hosts;
+mod images;
 mod invariants;
 mod judging;
 mod liveness;
@@ -26,7 +28,7 @@ mod topics;
 mod upgrade;
 mod waivers;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Debug, Formatter};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -40,6 +42,8 @@ use seedlog_sim_live::{Setup, server_settings};
 use seedlog_sim_world::value::parse_duration;
 
 pub use self::accept::Accepted;
+use self::container::name_of_image;
+pub use self::container::{ContainerOptions, InvalidContainer, SetupJob, Volume, VolumeSource};
 pub use self::dependency::{BULK_FAILURE, Backend, Effect, Route, Service, is_url, resolve};
 use self::environment::ConfigTemplate;
 pub use self::error::{AddressError, SpecError};
@@ -47,6 +51,7 @@ pub use self::fixtures::{Fixtures, StoredRecord, StoredTopic};
 use self::format::TopicFile;
 pub use self::format::{Format, Framing, Transport};
 pub use self::hosts::{Host, HostTarget};
+pub use self::images::{Deployment, ImageError};
 pub use self::invariants::Query;
 pub use self::liveness::Liveness;
 use self::name::{is_name, name_of};
@@ -57,6 +62,7 @@ pub use self::stores::{StoreChoice, StoreOption};
 use crate::claim::{Claim, Kind};
 use crate::code::Sources;
 use crate::coverage::Extent;
+use crate::diagnosis::Cause;
 use crate::fault::Class;
 use crate::history::Destination;
 use crate::plan::Shard;
@@ -145,6 +151,12 @@ pub struct Test {
     pub(crate) secrets: Secrets,
     /// The variables of `--env-file` that the environment does not have.
     pub(crate) file_variables: Variables,
+    /// All of them, which containers get.
+    all_file_variables: Variables,
+    /// The processes and the setup jobs that have images, once those are loaded.
+    pub(crate) deployments: Arc<BTreeMap<String, Deployment>>,
+    /// The cause of a container that cannot occur in these trials.
+    pub(crate) ruled_out: Option<Cause>,
     pub(crate) recorder: Option<Arc<Recorder>>,
     pub(crate) tls: seedlog_logins::Tls,
     pub(crate) templates: Vec<ConfigTemplate>,
@@ -211,10 +223,16 @@ impl Spec {
         Ok(merged.try_into()?)
     }
 
-    fn processes(&self) -> Result<Vec<Process>, SpecError> {
+    fn processes(&self, options: &SearchOptions) -> Result<Vec<Process>, SpecError> {
         let Spec { command, instances, .. } = self.clone();
         let mut all = self.process.clone();
         match (command.is_empty(), all.is_empty()) {
+            (_, true) if let Some(image) = &options.container.image => all.push(Process {
+                name: name_of_image(image),
+                command,
+                instances,
+                env: Vec::new(),
+            }),
             (true, true) => {
                 return Err(SpecError::NoCommand);
             }
@@ -231,7 +249,9 @@ impl Spec {
             let count = *process.instances.get_or_insert(instances.unwrap_or(1));
             if !is_name(name) || self.process.iter().filter(|it| it.name == *name).count() > 1 {
                 return Err(SpecError::ProcessName { name: name.into() });
-            } else if process.command.first().is_none_or(|it| it.trim().is_empty()) {
+            } else if process.command.first().is_none_or(|it| it.trim().is_empty())
+                && options.container_of(name).image.is_none()
+            {
                 return Err(SpecError::EmptyCommand { name: name.into() });
             } else if !(1..=MAX_INSTANCES).contains(&count) {
                 return Err(SpecError::Instances { count });
@@ -372,7 +392,7 @@ impl Test {
             if let Some(table) = file.spec {
                 runs_here = table.fault.is_some() && !spec.command.is_empty();
                 spec = spec.over(path, table)?;
-            } else if spec.command.is_empty() {
+            } else if spec.command.is_empty() && options.container.image.is_none() {
                 return Err(SpecError::NoTestTable { path: path.into() });
             }
             options.add(file.options);
@@ -381,14 +401,17 @@ impl Test {
             changed = file.changed;
             scenario = file.scenario;
         }
+        options.isolate |= options.has_images();
         // In a private network, every port leads to the cluster.
         spec.port.take_if(|_| options.isolate);
-        let processes = spec.processes()?;
+        let processes = spec.processes(&options)?;
         options.upgrade.iter().try_for_each(|upgrade| upgrade.check(&processes))?;
         let claimed = claims::options(&spec)?;
         stores::check(&spec, &options)?;
         let directory = spec.directory.clone().unwrap_or_else(|| ".".into());
-        let file_variables = dotenv::read_files(&options.env_file, &directory)?;
+        let all_file_variables = dotenv::read_files(&options.env_file, &directory)?;
+        let mut file_variables = all_file_variables.clone();
+        file_variables.retain(|name, _| std::env::var_os(name).is_none());
         environment::check_variables(&spec, &options, &file_variables)?;
         // The faults of a replay file also apply to another command.
         if let [only] = &processes[..] {
@@ -418,6 +441,9 @@ impl Test {
                 &file_variables,
             )?,
             file_variables,
+            all_file_variables,
+            deployments: Arc::default(),
+            ruled_out: None,
             recorder: None,
             services: spec.services()?,
             hosts: Vec::new(),
@@ -465,6 +491,7 @@ impl Test {
         for (number, entry) in (1..).zip(&self.options.accept) {
             entry.check().map_err(|error| SpecError::from(error).at(format!("accept {number}")))?;
         }
+        self.check_containers()?;
         self.add_failing_routes()?;
         self.add_sequences()?;
         self.add_queries()?;

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::container::{ContainerOptions, SetupJob};
 use super::invariants::InvariantTable;
 use super::steps::StepTable;
 use super::upgrade::Upgrade;
@@ -206,7 +207,7 @@ pub struct Spec {
 #[serde(deny_unknown_fields)]
 pub struct Process {
     pub name: String,
-    #[serde(deserialize_with = "one_or_many")]
+    #[serde(default, deserialize_with = "one_or_many")]
     pub command: Vec<String>,
     pub instances: Option<u32>,
     #[serde(default, deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
@@ -355,6 +356,21 @@ pub struct SearchOptions {
     #[arg(skip)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) accept: Vec<Accepted>,
+    #[command(flatten)]
+    #[serde(flatten, skip_deserializing)]
+    pub container: ContainerOptions,
+    /// The same options from the table of each process. A replay file has them under this key.
+    #[arg(skip)]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) containers: BTreeMap<String, ContainerOptions>,
+    /// `setup` has either these or a command.
+    #[arg(skip)]
+    #[serde(
+        rename(serialize = "setup"),
+        skip_deserializing,
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    pub(crate) setup_jobs: Vec<SetupJob>,
 }
 
 impl SearchOptions {
@@ -392,7 +408,16 @@ impl SearchOptions {
             setup,
             setup_timeout,
             output_file,
+            container,
+            containers,
+            setup_jobs,
         } = file;
+        self.container.make_paths_absolute();
+        self.container = std::mem::take(&mut self.container).over(container);
+        self.containers = containers;
+        if self.setup.is_none() {
+            self.setup_jobs = setup_jobs;
+        }
         self.s3 |= s3;
         self.setup = self.setup.take().or(setup);
         self.setup_timeout = self.setup_timeout.take().or(setup_timeout);

@@ -97,7 +97,7 @@ pub fn chosen<'a>(spec: &'a Spec, options: &'a SearchOptions) -> Vec<StoreChoice
 }
 
 pub fn check(spec: &Spec, options: &SearchOptions) -> Result<(), InvalidStore> {
-    if options.setup.is_some() && spec.postgres.as_deref().is_some_and(is_url) {
+    if options.has_setup() && spec.postgres.as_deref().is_some_and(is_url) {
         return Err(InvalidStore::SetupOnExistingServer);
     } else if !options.output_file.iter().all(|path| path.starts_with("{dir}/")) {
         return Err(InvalidStore::SharedFile);

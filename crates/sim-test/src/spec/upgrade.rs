@@ -11,6 +11,12 @@ use super::{Process, Test, one_or_many};
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Words(#[serde(deserialize_with = "one_or_many")] pub Vec<String>);
 
+impl From<String> for Words {
+    fn from(command: String) -> Words {
+        Words(vec![command])
+    }
+}
+
 /// The value of `upgrade` in `[test]`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(untagged, expecting = "expected a command, or a table with a command for each process")]
@@ -21,7 +27,7 @@ pub enum Upgrade {
 
 impl From<String> for Upgrade {
     fn from(command: String) -> Upgrade {
-        Upgrade::Command(Words(vec![command]))
+        Upgrade::Command(command.into())
     }
 }
 

@@ -69,6 +69,14 @@ pub enum Fatal {
     Directory { path: PathBuf, source: std::io::Error },
     #[error("{}: the command {reason}", option.trim_start_matches('-'))]
     Preparation { option: &'static str, reason: String },
+    #[error("volume {}: cannot copy its files: {source}", target.display())]
+    Volume { target: PathBuf, source: std::io::Error },
+    #[error(
+        "{owner}: its image switches from root to the user or group ID {id}, and a test has only \
+         one user; start it as that user with --user, and if its entry point needs root, replace \
+         that with --entrypoint"
+    )]
+    OtherUser { owner: Name, id: u32 },
     #[error("{0}")]
     Step(String),
     #[error(transparent)]

@@ -1,5 +1,6 @@
 //! Repeats the faults of a failure in fresh trials, and reduces them.
 
+mod container;
 mod control;
 mod first;
 mod load;

@@ -11,6 +11,7 @@ use seedlog_clock::Clock;
 use seedlog_isolation::Network;
 
 use super::Context;
+use super::containers::Containers;
 use super::gate::Gate;
 use super::networks::listening_ports;
 use super::router::{TrialRouter, brokers};
@@ -94,6 +95,7 @@ pub struct Instances<'a> {
     pub router: Option<TrialRouter>,
     pub gate: Arc<Gate>,
     running: BTreeMap<Instance, Running<'a>>,
+    pub containers: Containers<'a>,
     logs: BTreeMap<Instance, Log>,
     /// The addresses of the cluster.
     brokers: BTreeSet<SocketAddr>,
@@ -115,6 +117,7 @@ impl<'a> Instances<'a> {
             gate,
             context,
             router,
+            containers: Containers::new(context.test, &parameters),
             running: BTreeMap::new(),
             logs: BTreeMap::new(),
             brokers: BTreeSet::new(),
@@ -170,6 +173,10 @@ impl<'a> Instances<'a> {
         }
         parameters.variables.extend(test.processes[index].env.iter().cloned());
         parameters.render_templates(test).map_err(Fatal::Command)?;
+        parameters.image =
+            self.containers.prepare(instance.process(), instance.name(), &parameters)?;
+        // An observer would take the paths of a container for those of this machine.
+        parameters.observer.take_if(|_| parameters.image.is_some());
         let upgrade = test.upgrade_of(instance.process()).filter(|_| is_upgraded);
         let group = workspace
             .start_application(upgrade.unwrap_or(&test.processes[index].command), test, &parameters)
@@ -180,8 +187,14 @@ impl<'a> Instances<'a> {
     }
 
     /// Returns whether a process got the signal.
-    pub fn signal(&self, instance: &Instance, signal: Signal) -> bool {
-        self.running.get(instance).is_some_and(|running| running.group.signal(signal))
+    pub fn signal(&mut self, instance: &Instance, signal: Signal) -> bool {
+        let Some(Running { group, .. }) = self.running.get(instance) else { return false };
+        match self.context.test.deployments.get(instance.process()) {
+            Some(deployment) if signal == Signal::SIGTERM => {
+                self.containers.stop(instance.name(), deployment, group)
+            }
+            _ => group.signal(signal),
+        }
     }
 
     /// Ends the trial with a thread dump if the test asks for one.
@@ -198,6 +211,7 @@ impl<'a> Instances<'a> {
 
     pub fn remove(&mut self, instance: &Instance) {
         self.running.remove(instance);
+        self.containers.remove(instance.name(), &self.context.inputs.finder);
     }
 
     /// Returns the number of instances whose command has ended.
@@ -248,14 +262,16 @@ impl<'a> Instances<'a> {
     /// Records the sockets and the files of the instances from time to time.
     pub fn observe(&mut self) {
         self.observing.run(|| {
-            for running @ Running { group, network, .. } in self.running.values() {
+            for (instance, running @ Running { group, network, .. }) in &self.running {
                 if network.is_none() && self.parameters.clock.may_have_other_peers() {
                     let peers =
                         group.peers().into_iter().filter(|peer| !self.brokers.contains(peer));
                     self.observations.peers.extend(peers);
                 }
                 self.observations.ports.extend(running.listening_ports());
-                self.observations.files.extend(group.written_files());
+                if !self.context.test.deployments.contains_key(instance.process()) {
+                    self.observations.files.extend(group.written_files());
+                }
             }
         });
     }
@@ -266,6 +282,7 @@ impl<'a> Instances<'a> {
 
     /// Records the connections that have passed the gate or a private network.
     pub fn record_connections(&mut self, history: &mut History) -> Result<(), Fatal> {
+        self.containers.check()?;
         let Some(TrialRouter { networks, .. }) = &self.router else {
             return Ok(self.gate.record(history)?);
         };
@@ -319,6 +336,7 @@ impl<'a> Instances<'a> {
     fn written_paths(&self) -> BTreeSet<PathBuf> {
         let mut paths = lock(&self.gate.files).clone();
         paths.extend(self.observations.files.iter().cloned());
+        paths.extend(self.containers.written_files(&self.parameters));
         if !self.gate.is_traced {
             paths.extend(files::files_in(&self.parameters.directory));
         }
@@ -331,11 +349,12 @@ impl<'a> Instances<'a> {
         let shared =
             paths.iter().filter(|path| !path.starts_with(&workspace.directory) && path.is_file());
         self.observations.files.extend(shared.cloned());
-        let roots = [
+        let mut roots = Vec::from_iter(self.containers.roots());
+        roots.extend([
             Root { path: &self.parameters.directory, label: "{dir}" },
             Root { path: &self.parameters.temporary, label: "$TMPDIR" },
             Root { path: &test.application_directory, label: "" },
-        ];
+        ]);
         files::survey(&paths, &roots, &inputs.finder)
     }
 }

@@ -1,9 +1,11 @@
 //! Connects a trial to its cluster, its proxies and its `instances`, and watches for a `bypass`.
 //! With the simulated clock, `skipping` serves them. With `--isolate`, they run in private
 //! `networks`, each of which has a `router`. Otherwise a `gate` applies the `policy` for other
-//! servers. `setup` runs the commands that precede the application.
+//! servers. `setup` runs the commands that precede the application, and `containers` has the
+//! files of those that run in images.
 
 mod bypass;
+mod containers;
 mod gate;
 mod instances;
 mod liveness;
@@ -213,8 +215,8 @@ struct Driver<'a> {
     rules: BTreeSet<String>,
     guard: Guard<'a>,
     prober: Prober,
-    instances: Instances<'a>,
     preparation: Option<Preparation<'a>>,
+    instances: Instances<'a>,
     source: Box<dyn Source + 'a>,
     steps: Option<StepRunner<'a>>,
     checker: Option<Checker<'a>>,
@@ -280,7 +282,7 @@ fn drive_once(
     let is_declared_by_check = driver.trial.job().is_none() && driver.check_uses_refused_servers();
     let mut finished = driver.finish(stop)?;
     info!(end = %context.test.redact(&format!("{:?}", finished.end)), "the trial ends");
-    let _ = std::fs::remove_dir_all(root);
+    let _ = seedlog_image::remove(&root);
     // The next trial needs the same ports.
     if context.test.spec.port.is_some() {
         std::thread::sleep(CLOSE_TIME);
@@ -311,8 +313,11 @@ fn create_files(context: &Context<'_>, parameters: &Parameters) -> Result<(), Fa
     }
     if let Some(original) = &context.test.fixtures.directory {
         let path = &parameters.directory;
+        // A volume is copied with its links, when a container first uses it.
+        let volumes = context.test.options.has_images().then(|| original.join(containers::VOLUMES));
+        let is_included = |entry: &Path| Some(entry) != volumes.as_deref();
         let copied =
-            std::fs::remove_dir(path).and_then(|()| copy_tree(original, path, None, &|_| true));
+            std::fs::remove_dir(path).and_then(|()| copy_tree(original, path, None, &is_included));
         copied.map_err(|source| Fatal::Directory { path: path.clone(), source })?;
     }
     write_inputs(context.inputs, 0..context.inputs.count(), parameters).map_err(Fatal::Command)?;
@@ -709,7 +714,9 @@ impl<'a> Driver<'a> {
         let traffic = self.registry.traffic();
         history.registry_requests = traffic.requests;
         let mut observations = self.instances.observations;
-        observations.sources = self.context.test.sources.mentioned_in(&log);
+        observations.containers = std::mem::take(&mut self.instances.containers.stopped);
+        let images = Vec::from_iter(self.context.test.deployments.values().map(|one| &one.image));
+        observations.sources = self.context.test.sources.mentioned_in(&log, &images);
         observations.missing_schema = traffic.not_found;
         observations.peers.remove(&self.registry.address());
         observations.peers.retain(|peer| !self.proxies.has_address(*peer));

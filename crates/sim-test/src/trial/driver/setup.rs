@@ -9,7 +9,7 @@ use super::{Caller, Context, Driver, POLL_INTERVAL, with_tls_restart};
 use crate::cluster::ClusterError;
 use crate::history::describe_duration;
 use crate::process::{Group, Script, SocketThread, describe};
-use crate::spec::{Fixtures, StoredTopic};
+use crate::spec::{Fixtures, SetupJob, StoredTopic};
 use crate::trial::error::{Fatal, Stop};
 use crate::trial::machine::{Purpose, Setup, Trial};
 
@@ -50,6 +50,20 @@ impl<'a> Driver<'a> {
         let group = script.start_with_log()?;
         let started = RealInstant::now();
         self.preparation = Some(Preparation { option, group, started, _script: script });
+        Ok(())
+    }
+
+    fn start_job(&mut self, job: &SetupJob) -> Result<(), Fatal> {
+        let Context { test, workspace, .. } = *self.context;
+        let router = self.instances.router.as_ref();
+        let mut script = self.context.script("", &self.parameters, Clock::real(), router)?;
+        let parameters = &mut script.parameters;
+        parameters.variables.extend_from_slice(&job.env);
+        let owner = job.name.as_str().into();
+        parameters.image = self.instances.containers.prepare(&job.name, &owner, parameters)?;
+        let group = workspace.start_application(&job.command, test, parameters)?;
+        let started = RealInstant::now();
+        self.preparation = Some(Preparation { option: OPTION, group, started, _script: script });
         Ok(())
     }
 
@@ -104,21 +118,33 @@ impl<'a> Driver<'a> {
         Err(failure("left a Kafka transaction open; commit or abort it"))
     }
 
-    fn run_setup(
-        &mut self,
-        command: &'a str,
-        progress: &dyn Fn(&str),
-    ) -> Result<SetupResult, Fatal> {
-        self.start_preparation(OPTION, command)?;
+    fn await_preparation(&mut self, name: &str, progress: &dyn Fn(&str)) -> Result<(), Fatal> {
         let mut next_progress = RealInstant::now();
         while !self.poll_preparation()? {
             self.serve_briefly()?;
             if let Some(running) = &self.preparation
                 && RealInstant::now() >= next_progress
             {
-                progress(&format!("running the setup command{}", running.group.log.error_suffix()));
+                progress(&format!("running {name}{}", running.group.log.error_suffix()));
                 next_progress = RealInstant::now() + PROGRESS_INTERVAL;
             }
+        }
+        self.instances.containers.check()
+    }
+
+    fn run_setup(&mut self, progress: &dyn Fn(&str)) -> Result<SetupResult, Fatal> {
+        let options = &self.context.test.options;
+        for job in &options.setup_jobs {
+            self.start_job(job)?;
+            let result = self.await_preparation(&format!("the setup job {}", job.name), progress);
+            if let Err(Fatal::Preparation { reason, .. }) = result {
+                return Err(failure(format!("of {} {reason}", job.name)));
+            }
+            result?;
+        }
+        if let Some(command) = &options.setup {
+            self.start_preparation(OPTION, command)?;
+            self.await_preparation("the setup command", progress)?;
         }
         let fixtures = Fixtures {
             topics: self.stored_topics()?,
@@ -129,12 +155,8 @@ impl<'a> Driver<'a> {
     }
 }
 
-/// Runs a command with the servers of a trial. The context must have the real clock.
-pub fn run_setup(
-    context: &Context<'_>,
-    command: &str,
-    progress: &dyn Fn(&str),
-) -> Result<SetupResult, Fatal> {
+/// Runs the setup with the servers of a trial. The context must have the real clock.
+pub fn run_setup(context: &Context<'_>, progress: &dyn Fn(&str)) -> Result<SetupResult, Fatal> {
     let Context { test, inputs, clock, schedule, .. } = *context;
     with_tls_restart(test, || {
         let sockets = SocketThread::start(&Clock::real());
@@ -146,6 +168,6 @@ pub fn run_setup(
         let trial =
             Trial::new(Setup { test, inputs, number: 0, clock, schedule }, Purpose::Discovery);
         let mut driver = Driver::new(context, &caller, Clock::real(), trial, &root, None)?;
-        driver.run_setup(command, progress)
+        driver.run_setup(progress)
     })
 }

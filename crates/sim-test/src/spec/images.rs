@@ -1,0 +1,122 @@
+//! Combines the options of each container with its unpacked image.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use nix::sys::signal::Signal;
+use seedlog_image::{Cache, Image, Progress, User};
+
+use super::Test;
+use super::container::{ContainerOptions, InvalidContainer, Volume, VolumeSource, parse_signal};
+
+/// How a process or a setup job runs.
+#[derive(Clone)]
+pub struct Deployment {
+    pub name: String,
+    pub image: Image,
+    pub user: User,
+    pub working_directory: PathBuf,
+    /// A volume comes after those that contain it.
+    pub volumes: Vec<Volume>,
+    pub stop_signal: Signal,
+    pub has_init: bool,
+    /// The variables of the image and of `--env-file`.
+    pub variables: BTreeMap<String, String>,
+    entrypoint: Vec<String>,
+    default_command: Vec<String>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum ImageError {
+    #[error("image {reference:?}: {source}")]
+    Image { reference: String, source: seedlog_image::Error },
+    #[error(transparent)]
+    Options(#[from] InvalidContainer),
+}
+
+/// Splits a command that is one string, as Compose does. A shell would take the place of PID 1.
+fn split(name: &str, words: &[String]) -> Result<Vec<String>, InvalidContainer> {
+    let [only] = words else { return Ok(words.to_vec()) };
+    shlex::split(only).ok_or_else(|| InvalidContainer::Quotes(name.into()))
+}
+
+impl Deployment {
+    fn load(
+        test: &Test,
+        name: &str,
+        options: &ContainerOptions,
+        progress: Progress<'_>,
+    ) -> Result<Deployment, ImageError> {
+        let reference = options.image.as_deref().unwrap_or_default();
+        let failure = |source| ImageError::Image { reference: reference.into(), source };
+        let image =
+            Cache::of_user().and_then(|cache| cache.load(reference, &test.directory, progress));
+        let image = image.map_err(failure)?;
+        let user =
+            image.find_user(options.user.as_ref().unwrap_or(&image.user)).map_err(failure)?;
+        let mut volumes = BTreeMap::new();
+        for path in &image.volumes {
+            let target = PathBuf::from("/").join(path);
+            volumes.insert(target.clone(), Volume { source: VolumeSource::Anonymous, target });
+        }
+        for given in &options.volume {
+            let volume = Volume::parse(given)?;
+            volumes.insert(volume.target.clone(), volume);
+        }
+        let signal = options.stop_signal.as_ref().or(image.stop_signal.as_ref());
+        let mut variables = BTreeMap::from([("HOME".to_owned(), user.home.clone())]);
+        variables.extend(image.variables.clone());
+        variables.extend(test.all_file_variables.clone());
+        let given = options.entrypoint.as_ref().map(|words| split(name, &words.0)).transpose()?;
+        Ok(Deployment {
+            name: name.into(),
+            user,
+            working_directory: image
+                .working_directory
+                .join(options.workdir.as_deref().unwrap_or("")),
+            volumes: volumes.into_values().collect(),
+            stop_signal: signal.map_or(Ok(Signal::SIGTERM), |text| parse_signal(text))?,
+            has_init: options.init,
+            variables,
+            default_command: if given.is_some() { Vec::new() } else { image.command.clone() },
+            entrypoint: given.unwrap_or_else(|| image.entrypoint.clone()),
+            image,
+        })
+    }
+
+    /// Returns the program and its arguments. `fill` replaces the placeholders in the user's words.
+    pub fn words(
+        &self,
+        command: &[String],
+        fill: impl Fn(&str) -> String,
+    ) -> Result<Vec<String>, InvalidContainer> {
+        let mut words = self.entrypoint.clone();
+        if command.is_empty() {
+            words.extend_from_slice(&self.default_command);
+        }
+        words.extend(split(&self.name, command)?.iter().map(|word| fill(word)));
+        if words.is_empty() {
+            Err(InvalidContainer::NoCommand(self.name.clone()))
+        } else {
+            Ok(words)
+        }
+    }
+}
+
+impl Test {
+    /// Unpacks the images that are not in the cache.
+    pub(crate) fn load_images(
+        &self,
+        show: &dyn Fn(&str),
+        is_interrupted: &dyn Fn() -> bool,
+    ) -> Result<BTreeMap<String, Deployment>, ImageError> {
+        let mut deployments = BTreeMap::new();
+        for (name, options) in self.containers() {
+            let show = |activity: &str| show(&format!("image of {name}: {activity}"));
+            let progress = Progress::new(&show, is_interrupted);
+            let deployment = Deployment::load(self, &name, &options, progress)?;
+            deployments.insert(name, deployment);
+        }
+        Ok(deployments)
+    }
+}
