@@ -16,8 +16,8 @@ pub enum Unavailable {
     Seccomp,
     #[error(
         "AppArmor restricts user namespaces, as is the default since Ubuntu 24.04: run `sudo \
-         sysctl kernel.apparmor_restrict_unprivileged_userns=0`, or give this program a profile \
-         with the rule `userns,`"
+         sysctl kernel.apparmor_restrict_unprivileged_userns=0`, or install seedlog's profile \
+         packaging/apparmor-profile, which allows them only for this program"
     )]
     AppArmorSetting,
     #[error(

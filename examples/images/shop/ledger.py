@@ -31,5 +31,5 @@ while True:
                 [invoice["id"], invoice["total"]],
             )
     except psycopg.Error:
-        logging.exception("cannot store the invoice %s", invoice["id"])
+        logging.getLogger("ledger").exception("cannot store the invoice %s", invoice["id"])
     consumer.commit(asynchronous=False)

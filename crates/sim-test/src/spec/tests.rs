@@ -337,3 +337,34 @@ fn an_upgrade_belongs_to_one_process_and_stays_in_a_replay_file() {
     assert!(with("upgrade = 'v2'", "").unwrap_err().contains("[[test.process]]"));
     assert!(with("", "upgrade = ' '").unwrap_err().contains("the command is empty"));
 }
+
+#[test]
+fn a_replay_file_keeps_the_images_of_processes_and_jobs() {
+    let text = "[test]\ninput = 'a'\noutput = 'b'\nimage = 'shop'\nvolume = 'data:/data'\n\
+        [[test.setup]]\nname = 'migrate'\nimage = 'tool'\nentrypoint = 'up --password=Zq81hunter'\n\
+        [[test.process]]\nname = 'web'\n\
+        [[test.process]]\nname = 'mail'\nimage = './mail.tar'\nuser = '7'\n";
+    let saved = read(text, Spec::default()).unwrap().replay_file(&[], Schedule::Overlapping);
+    assert!(!saved.contains("Zq81hunter"), "{saved}");
+    let test = read(&saved.replace("{env:SEEDLOG_SECRET_1}", "test"), Spec::default()).unwrap();
+    let containers = test.containers();
+    let images = containers.values().map(|options| options.image.as_deref().unwrap());
+    assert_eq!(Vec::from_iter(images), ["./mail.tar", "tool", "shop"]);
+    assert_eq!(containers["mail"].volume, ["data:/data"]);
+    assert!(test.options.isolate);
+}
+
+#[test]
+fn a_mistake_about_an_image_names_its_key() {
+    for (keys, expected) in [
+        ("command = 'a'\nuser = '7'", "need an image"),
+        ("image = 'a'\nvolume = 'data'", "NAME:/PATH"),
+        ("image = 'a'\nstop-signal = 'END'", "not a signal"),
+        ("image = 'a'\n[[test.setup]]\nname = 'b'\ncommand = 'c'", "needs an image"),
+        ("image = 'a'\n[[test.setup]]\nname = 'b'\nimage = 'c'\nusr = '7'", "usr"),
+        ("image = 'a'\n[[test.process]]\nname = 'b'\nimage = 'c'", "every process has its own"),
+    ] {
+        let error = read(&format!("[test]\n{keys}"), Spec::default()).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
