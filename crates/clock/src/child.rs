@@ -98,9 +98,10 @@ impl Child {
         if self.try_wait()?.is_some() {
             return Ok(());
         }
-        match &self.sibling {
-            Some(sibling) => Ok(kill(sibling.id, Signal::SIGKILL)?),
-            None => self.inner.kill(),
+        match kill(Pid::from_raw(self.id().cast_signed()), Signal::SIGKILL) {
+            // The tracer has reaped it, and has not stored its status yet.
+            Err(Errno::ESRCH) => Ok(()),
+            result => Ok(result?),
         }
     }
 }

@@ -9,12 +9,18 @@ use std::path::PathBuf;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Unavailable {
-    #[error("the simulated clock needs Linux on x86-64")]
+    #[error("the simulated clock needs Linux on x86-64 or ARM64")]
     Platform,
     #[error("this system does not permit tracing a child process with ptrace and seccomp ({0})")]
     Tracing(#[source] io::Error),
     #[error("the clock functions of this kernel (the vDSO) cannot be replaced")]
     Vdso,
+    #[error(
+        "Linux {kernel} cannot trap reads of the processor's counter; on ARM64, the simulated \
+         clock needs Linux 6.12 or newer"
+    )]
+    #[non_exhaustive]
+    Counter { kernel: String },
 }
 
 /// A process has used time in a way that is not simulated.

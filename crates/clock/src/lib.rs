@@ -9,8 +9,14 @@
 
 mod child;
 mod error;
-#[cfg_attr(all(target_os = "linux", target_arch = "x86_64"), path = "linux/mod.rs")]
-#[cfg_attr(not(all(target_os = "linux", target_arch = "x86_64")), path = "other.rs")]
+#[cfg_attr(
+    all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")),
+    path = "linux/mod.rs"
+)]
+#[cfg_attr(
+    not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))),
+    path = "other.rs"
+)]
 mod platform;
 
 use std::fmt::{self, Debug, Formatter};
@@ -97,7 +103,7 @@ impl Clock {
     /// Creates a real clock on which [`Clock::spawn_observed`] works.
     ///
     /// # Errors
-    /// Fails as [`Clock::simulated`] does.
+    /// Fails if this system does not let a process trace its children.
     pub fn traced() -> Result<Clock, Unavailable> {
         let tracer = Simulation::start()?;
         tracer.keep_real_time();
@@ -112,8 +118,10 @@ impl Clock {
     /// Creates a simulated clock that starts at the real time.
     ///
     /// # Errors
-    /// Fails if this system does not let a process trace its children.
+    /// Fails if this system does not let a process trace its children, or cannot trap their reads
+    /// of the processor's counter.
     pub fn simulated() -> Result<Clock, Unavailable> {
+        Simulation::check_counter()?;
         let simulation = Some(Arc::new(Simulation::start()?));
         Ok(Clock { tracer: simulation.clone(), simulation })
     }
@@ -149,7 +157,7 @@ impl Clock {
     }
 
     /// Starts a server of one process. It reads the exact time, but its timeouts may expire up to
-    /// 5 s late. The times of files and the RDTSC instruction are not simulated for it, and
+    /// 5 s late. The times of files and the processor's counter are not simulated for it, and
     /// `fsync` does nothing.
     ///
     /// # Errors

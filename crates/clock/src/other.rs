@@ -10,6 +10,10 @@ use crate::{Child, FindSibling, Idle, Observer, Peer, Role, Unavailable, Unsuppo
 pub enum Simulation {}
 
 impl Simulation {
+    pub const fn check_counter() -> Result<(), Unavailable> {
+        Err(Unavailable::Platform)
+    }
+
     pub const fn start() -> Result<Simulation, Unavailable> {
         Err(Unavailable::Platform)
     }

@@ -1,36 +1,55 @@
 //! Runs the cases of `waits.c` and some shell commands on a simulated clock.
-#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 #![expect(clippy::unwrap_used, reason = "these are tests")]
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "it runs real processes")]
 
-use std::io::{ErrorKind, Read as _, Write as _};
+use std::cell::Cell;
+use std::fmt::Display;
+use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::net::TcpListener;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{LazyLock, mpsc};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{env, thread};
 
-use seedlog_clock::{Child, Clock, Peer};
+use seedlog_clock::{Child, Clock, Peer, Unavailable};
 
 /// Ends a test that would otherwise wait for an hour.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// The exit code of `waits.c` if it may not create a namespace.
+const FORBIDDEN: i32 = 77;
+/// Under emulation, this variable names a directory with the output of `tests/compile`.
+const EMULATED_PROGRAMS: &str = "SEEDLOG_EMULATED_PROGRAMS";
 
-static DYNAMIC: LazyLock<PathBuf> = LazyLock::new(|| compile("-pie"));
+static PROGRAMS: LazyLock<PathBuf> =
+    LazyLock::new(|| env::var_os(EMULATED_PROGRAMS).map_or_else(compile, PathBuf::from));
+static DYNAMIC: LazyLock<PathBuf> = LazyLock::new(|| PROGRAMS.join("waits-dynamic"));
+/// On an emulated processor, the short interval would leave no time for the traced process.
+static POLL_INTERVAL: LazyLock<Duration> = LazyLock::new(|| {
+    Duration::from_micros(if env::var_os(EMULATED_PROGRAMS).is_some() { 5_000 } else { 20 })
+});
 
-fn compile(linking: &str) -> PathBuf {
-    let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("waits{linking}"));
-    let mut compiler = Command::new("cc");
-    compiler.args(["tests/waits.c", "-Wall", "-Wextra", "-Werror", "-fPIE", "-pthread", "-lrt"]);
-    assert!(compiler.arg(linking).arg("-o").arg(&program).status().unwrap().success());
-    program
+fn compile() -> PathBuf {
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("clock");
+    assert!(Command::new("tests/compile").arg(&directory).status().unwrap().success());
+    directory
 }
 
-/// Returns a clock, unless the system has none. In CI, it must.
+fn report_forbidden(reason: impl Display) {
+    _ = writeln!(io::stderr(), "skipped on this system: {reason}");
+}
+
+/// Returns a clock, unless the system has none. In CI, it must, unless its kernel is too old.
 fn simulated() -> Option<Clock> {
-    let clock = Clock::simulated();
-    clock.inspect_err(|reason| _ = writeln!(std::io::stderr(), "skipped: {reason}")).ok()
+    match Clock::simulated() {
+        Ok(clock) => return Some(clock),
+        Err(reason @ Unavailable::Counter { .. }) => report_forbidden(reason),
+        Err(reason) => _ = writeln!(io::stderr(), "skipped: {reason}"),
+    }
+    None
 }
 
 fn poll<T>(mut attempt: impl FnMut() -> Option<T>) -> Option<T> {
@@ -39,7 +58,7 @@ fn poll<T>(mut attempt: impl FnMut() -> Option<T>) -> Option<T> {
         if let Some(result) = attempt() {
             return Some(result);
         }
-        thread::sleep(Duration::from_micros(20));
+        thread::sleep(*POLL_INTERVAL);
     }
     None
 }
@@ -68,7 +87,7 @@ fn check_all_cases(program: &Path) {
         let needs_descriptor =
             name.ends_with("timerfd") || ["socket_timeout", "send_timeout"].contains(&name);
         if let Some(reason) = clock.unsupported().filter(|_| needs_descriptor) {
-            _ = writeln!(std::io::stderr(), "skipped on this system: {name}: {reason}");
+            report_forbidden(format!("{name}: {reason}"));
         } else if !status.is_some_and(|status| status.success()) {
             failures.push(format!("{name}: {status:?} after {:?}", clock.skipped()));
         }
@@ -83,13 +102,42 @@ fn every_kind_of_wait_takes_its_simulated_time() {
 
 #[test]
 fn a_static_program_has_the_same_clock() {
-    check_all_cases(&compile("-static"));
+    check_all_cases(&PROGRAMS.join("waits-static"));
+}
+
+#[test]
+fn the_counter_is_simulated_without_a_c_library() {
+    let Some(clock) = simulated() else { return };
+    let mut child = clock.spawn(&mut Command::new(PROGRAMS.join("bare"))).unwrap();
+    assert!(finish(&clock, &mut child).unwrap().success());
+}
+
+#[test]
+fn a_program_whose_counter_cannot_be_trapped_is_reported() {
+    let Some(clock) = simulated() else { return };
+    let mut child = clock.spawn(Command::new(&*DYNAMIC).arg("forbidden_prctl")).unwrap();
+    assert!(child.wait().unwrap().success());
+    // On x86-64, a new program needs no `prctl`.
+    let is_reported = clock.unsupported().is_some_and(|found| found.feature.contains("PR_SET_TSC"));
+    assert_eq!(is_reported, cfg!(target_arch = "aarch64"));
+}
+
+#[test]
+fn a_kernel_that_cannot_trap_the_counter_is_named_and_can_still_trace() {
+    if let Err(reason @ Unavailable::Counter { .. }) = Clock::simulated() {
+        let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
+        assert!(reason.to_string().contains(release.trim_end()));
+        assert!(Clock::traced().unwrap().is_traced());
+    }
 }
 
 #[test]
 fn a_clock_that_is_not_simulated_is_reported_and_ends_all_skipping() {
-    let cases =
-        [("uptime", "/proc/uptime"), ("ntp_time", "adjtimex"), ("blocked_counter", "RDTSC")];
+    let cases = [
+        ("uptime", "/proc/uptime"),
+        ("ntp_time", "adjtimex"),
+        ("blocked_counter", "SIGSEGV is blocked"),
+    ];
     for (name, feature) in cases {
         let Some(clock) = simulated() else { return };
         clock.spawn(Command::new(&*DYNAMIC).arg(name)).unwrap().wait().unwrap();
@@ -174,4 +222,82 @@ fn the_timeout_of_a_server_is_late_unless_a_client_waits() {
     let _request = clock.await_server();
     let deadline = poll(|| clock.idle()).unwrap().deadline;
     assert!(deadline.is_none_or(|exact| exact < limit.max(clock.now() + Duration::from_secs(1))));
+}
+
+/// Makes a command run its program in a sibling, as PID 1, and write the ID of that to a pipe.
+#[expect(unsafe_code, reason = "the standard library cannot create namespaces")]
+fn move_to_pid_namespace(command: &mut Command, id_pipe: io::PipeWriter) {
+    let flags = libc::CLONE_NEWUSER | libc::CLONE_NEWPID | libc::CLONE_PARENT | libc::SIGCHLD;
+    let prepare = move || {
+        // SAFETY: Without a stack or pointers, this call is like `fork`.
+        let id = unsafe { libc::syscall(libc::SYS_clone, i64::from(flags), 0_u64, 0_u64, 0_u64) };
+        if id < 0 {
+            return Err(io::Error::last_os_error());
+        } else if id > 0 {
+            (&id_pipe).write_all(&id.to_ne_bytes())?;
+            // SAFETY: The call ends the process.
+            unsafe { libc::_exit(0) }
+        }
+        Ok(())
+    };
+    // SAFETY: The closure makes system calls, and neither allocates nor locks.
+    unsafe { command.pre_exec(prepare) };
+}
+
+/// Runs a case as PID 1, unless the system forbids that.
+fn run_as_init(clock: &Clock, name: &str) -> Option<ExitStatus> {
+    let (reader, writer) = io::pipe().unwrap();
+    let mut command = Command::new(&*DYNAMIC);
+    move_to_pid_namespace(command.arg(name), writer.try_clone().unwrap());
+    let is_forbidden = Cell::new(false);
+    let find_sibling = || {
+        // The zero is read only if the command has written nothing.
+        let mut id = [0; 8];
+        (&writer).write_all(&id).unwrap();
+        (&reader).read_exact(&mut id).unwrap();
+        is_forbidden.set(id == [0; 8]);
+        u32::try_from(i64::from_ne_bytes(id)).ok().filter(|id| *id > 0)
+    };
+    let spawned = clock.spawn_sibling(&mut command, None, &find_sibling);
+    if is_forbidden.get() {
+        report_forbidden(format!("{name}: cannot create namespaces: {}", spawned.unwrap_err()));
+        return None;
+    }
+    let status = finish(clock, &mut spawned.unwrap());
+    assert_eq!(clock.unsupported(), None);
+    Some(status.unwrap_or_else(|| panic!("{name} has not ended")))
+}
+
+#[test]
+fn pid_1_has_the_same_clock_and_its_timers_find_their_threads() {
+    for name in ["thread_timer", "posix_timers", "clocks", "signals_to_init", "handled_fault"] {
+        let Some(clock) = simulated() else { return };
+        let Some(status) = run_as_init(&clock, name) else { return };
+        assert!(status.success(), "{name}: {status}");
+    }
+}
+
+#[test]
+fn a_fault_ends_pid_1_as_it_does_without_a_tracer() {
+    for name in ["null_pointer", "fault_in_thread", "abort"] {
+        let Some(clock) = simulated() else { return };
+        let Some(expected) = run_as_init(&Clock::real(), name) else { return };
+        assert!(expected.signal().is_some(), "{name}: {expected}");
+        assert_eq!(run_as_init(&clock, name).unwrap().signal(), expected.signal(), "{name}");
+    }
+}
+
+#[test]
+fn time_and_network_namespaces_of_clone_are_reported() {
+    for name in ["time_namespace", "network_namespace", "network_of_sibling"] {
+        let Some(clock) = simulated() else { return };
+        let mut child = clock.spawn(Command::new(&*DYNAMIC).arg(name)).unwrap();
+        if finish(&clock, &mut child).unwrap().code() == Some(FORBIDDEN) {
+            report_forbidden(format!("{name}: cannot create namespaces"));
+            continue;
+        }
+        let feature = clock.unsupported().map(|found| found.feature);
+        assert_eq!(feature, Some("time or network namespaces"), "{name}");
+        assert_eq!(clock.skipped(), Duration::ZERO, "{name}");
+    }
 }

@@ -5,7 +5,10 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/filter.h>
 #include <linux/futex.h>
+#include <linux/sched.h>
+#include <linux/seccomp.h>
 #include <mqueue.h>
 #include <netinet/tcp.h>
 #include <poll.h>
@@ -17,6 +20,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/sem.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -28,10 +33,23 @@
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
-#include <x86intrin.h>
+
+#include "counter.h"
+
+#ifdef __aarch64__
+#define IS_ARM 1
+#else
+#define IS_ARM 0
+#endif
+
+/* An emulated processor needs fewer. */
+#ifndef EXCHANGES
+#define EXCHANGES 2000
+#endif
 
 /* Every case takes an hour. The tolerance is for the real time that passes on a busy machine. */
 enum { HOUR = 3600, HALF = 1800, TOLERANCE = 60 };
+enum { FORBIDDEN = 77 };
 enum { EPOLL_PWAIT2 = 441, FUTEX_WAITV = 449, FUTEX2_WAIT = 455, IO_URING_SETUP = 425 };
 
 static struct timespec hour = {HOUR, 0};
@@ -108,7 +126,11 @@ static void polls(void) {
 static void select_timeout(void) {
     fd_set set = {0};
     FD_SET(ends[0], &set);
+#ifdef SYS_select
     assert(syscall(SYS_select, ends[0] + 1, &set, NULL, NULL, &hour_timeval) == 0);
+#else
+    assert(select(ends[0] + 1, &set, NULL, NULL, &hour_timeval) == 0);
+#endif
     assert(!FD_ISSET(ends[0], &set) && hour_timeval.tv_sec == 0);
 }
 
@@ -205,6 +227,47 @@ static void ignored_signal_in_epoll(void) {
     assert(epoll_wait(epoll_create1(0), &event, 1, HOUR * 1000) == 0);
 }
 
+static void ignored_signal_without_timeout(void) {
+    struct epoll_event event = {EPOLLIN, {0}};
+    sigset_t alarms = {0};
+    int set = epoll_create1(0);
+    epoll_ctl(set, EPOLL_CTL_ADD, ends[0], &event);
+    if (fork() == 0) _exit(sleep(600));
+    write_after(HALF);
+    assert(epoll_wait(set, &event, 1, -1) == 1);
+    if (fork() == 0) _exit(sleep(600));
+    sigaddset(&alarms, SIGALRM);
+    sigprocmask(SIG_BLOCK, &alarms, NULL);
+    alarm(HALF);
+    assert(syscall(SYS_rt_sigtimedwait, &alarms, NULL, NULL, 8) == SIGALRM);
+}
+
+/* Both are pending when the call unblocks them, and the lower number comes first. */
+static void ignored_then_handled_signal(void) {
+    struct epoll_event event;
+    sigset_t none = {0};
+    sigset_t all;
+    sigfillset(&all);
+    signal(SIGWINCH, count_signal);
+    sigprocmask(SIG_BLOCK, &all, NULL);
+    raise(SIGCHLD);
+    raise(SIGWINCH);
+    assert(fails_with(epoll_pwait(epoll_create1(0), &event, 1, -1, &none), EINTR) && signals == 1);
+    sleep(HOUR);
+}
+
+static void raise_ignored_signal(int signal) { signals += signal > 0 && raise(SIGCHLD) == 0; }
+
+/* The second signal arrives when the handler of the first returns. */
+static void handled_then_ignored_signal(void) {
+    struct epoll_event event;
+    struct sigaction action = {.sa_handler = raise_ignored_signal};
+    sigaddset(&action.sa_mask, SIGCHLD);
+    sigaction(SIGALRM, &action, NULL);
+    alarm(HOUR);
+    assert(fails_with(epoll_wait(epoll_create1(0), &event, 1, -1), EINTR) && signals == 1);
+}
+
 static void interval_timer(void) {
     struct itimerval timer = {{HALF, 0}, {HALF, 0}};
     assert(setitimer(ITIMER_REAL, &timer, NULL) == 0);
@@ -255,7 +318,8 @@ static void socket_timeout(void) {
     char byte;
     assert(setsockopt(ends[0], SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) == 0);
     write_after(600);
-    while (read(ends[0], &byte, 1) == 1) continue;
+    /* On Arm, the SIGCHLD of the writer can end the second read. */
+    while (read(ends[0], &byte, 1) == 1 || (IS_ARM && errno == EINTR)) continue;
     assert(errno == EAGAIN);
 }
 
@@ -295,7 +359,7 @@ static void busy_exchange(void) {
         while (read(ends[1], &byte, 1) == 1) send(ends[1], &byte, 1, 0);
         _exit(0);
     }
-    for (int round = 0; round < 2000; round++) {
+    for (int round = 0; round < EXCHANGES; round++) {
         assert(write(ends[0], "x", 1) == 1 && poll(&reader, 1, HOUR * 1000) == 1);
         assert(read(ends[0], &byte, 1) == 1);
     }
@@ -361,8 +425,7 @@ static void clocks(void) {
     struct sysinfo system;
     struct tms usage;
     long ticks = times(&usage);
-    uint64_t cycles = __rdtsc();
-    unsigned cpu;
+    uint64_t cycles = read_counter();
     for (int i = 0; i < 6; i++) before[i] = seconds(ids[i]);
     sleep(HOUR);
     for (int i = 0; i < 6; i++) {
@@ -371,14 +434,22 @@ static void clocks(void) {
         assert(is_about(direct.tv_sec, before[i] + HOUR));
     }
     long now = before[0] + HOUR;
-    assert(is_about(time(NULL), now) && is_about(syscall(SYS_time, NULL), now));
+    assert(is_about(time(NULL), now));
+#ifdef SYS_time
+    assert(is_about(syscall(SYS_time, NULL), now));
+#endif
     assert(gettimeofday(&wall, NULL) == 0 && is_about(wall.tv_sec, now) && wall.tv_usec < 1000000);
     assert(syscall(SYS_gettimeofday, &wall, NULL) == 0 && is_about(wall.tv_sec, now));
     assert(sysinfo(&system) == 0 && is_about(system.uptime, seconds(CLOCK_BOOTTIME)));
     assert(is_about((times(&usage) - ticks) / sysconf(_SC_CLK_TCK), HOUR));
-    assert((__rdtscp(&cpu) - cycles) / HOUR > 500000000);
+    assert(has_counted(cycles, HOUR));
     assert(is_about(seconds(CLOCK_PROCESS_CPUTIME_ID), 0));
     assert(fails_with(syscall(IO_URING_SETUP, 1, NULL), ENOSYS) || errno == EPERM);
+}
+
+static void clocks_after_exec(void) {
+    if (fork() == 0) _exit(execl(arguments[0], arguments[0], "clocks", NULL));
+    await_child();
 }
 
 static void file_times(void) {
@@ -414,7 +485,82 @@ static void blocked_counter(void) {
     sigfillset(&all);
     signal(SIGSEGV, count_signal);
     sigprocmask(SIG_BLOCK, &all, NULL);
-    exit(__rdtsc() == 0);
+    exit(read_counter() == 0);
+}
+
+static void forbidden_prctl(void) {
+    struct sock_filter filter[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, 0),
+        BPF_JUMP(BPF_JMP | BPF_JEQ, SYS_prctl, 0, 1),
+        BPF_STMT(BPF_RET, SECCOMP_RET_ERRNO | EPERM),
+        BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW),
+    };
+    assert(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &(struct sock_fprog){4, filter}) == 0);
+    execl("/bin/sh", "sh", "-c", ":", NULL);
+}
+
+/* Is like `fork`, with a new user namespace. The exit code tells the test if that is forbidden. */
+static int fork_into(uint64_t flags) {
+    struct clone_args options = {.flags = flags | CLONE_NEWUSER, .exit_signal = SIGCHLD};
+    /* This flag shares its bit with the signal of `clone`. */
+    long child = flags & CLONE_NEWTIME ? syscall(SYS_clone3, &options, sizeof options)
+                                       : syscall(SYS_clone, options.flags | SIGCHLD, 0L, 0L, 0L, 0L);
+    if (child < 0) exit(FORBIDDEN);
+    return child;
+}
+
+static void sleep_in(uint64_t flags) {
+    if (fork_into(flags) == 0) _exit(sleep(HOUR));
+    sleep(HOUR);
+}
+
+static void time_namespace(void) { sleep_in(CLONE_NEWTIME); }
+static void network_namespace(void) { sleep_in(CLONE_NEWNET); }
+static void network_of_sibling(void) { sleep_in(CLONE_NEWNET | CLONE_PARENT); }
+
+static void *await_own_timer(void *unused) {
+    struct sigevent event = {.sigev_notify = SIGEV_THREAD_ID, .sigev_signo = SIGUSR1};
+    sigset_t expected = {0};
+    timer_t timer;
+    event._sigev_un._tid = gettid();
+    sigaddset(&expected, SIGUSR1);
+    pthread_sigmask(SIG_BLOCK, &expected, NULL);
+    assert(timer_create(CLOCK_MONOTONIC, &event, &timer) == 0);
+    assert(timer_settime(timer, 0, &(struct itimerspec){.it_value = hour}, NULL) == 0);
+    assert(sigtimedwait(&expected, NULL, &(struct timespec){2 * HOUR, 0}) == SIGUSR1);
+    return unused;
+}
+
+/* These run as PID 1 of a new namespace. */
+static void thread_timer(void) {
+    pthread_t thread;
+    assert(getpid() == 1 && pthread_create(&thread, NULL, await_own_timer, NULL) == 0);
+    pthread_join(thread, NULL);
+}
+
+static void *fault(void *address) { return *(void *volatile *)address; }
+static void null_pointer(void) { fault(NULL); }
+
+static void fault_in_thread(void) {
+    pthread_t thread;
+    pthread_create(&thread, NULL, fault, NULL);
+    sleep(2 * HOUR);
+}
+
+static void sleep_and_exit(int signal) { _exit(sleep(HOUR) + (signal != SIGSEGV)); }
+
+static void handled_fault(void) {
+    signal(SIGSEGV, sleep_and_exit);
+    fault(NULL);
+}
+
+/* The kernel discards these signals. */
+static void signals_to_init(void) {
+    struct epoll_event event;
+    assert(raise(SIGSEGV) == 0);
+    if (fork() == 0) _exit(sleep(HALF) || kill(1, SIGTERM) || kill(1, SIGBUS));
+    assert(epoll_wait(epoll_create1(0), &event, 1, HOUR * 1000) == 0);
+    await_child();
 }
 
 #define CASE(name) {#name, name}
@@ -430,8 +576,13 @@ static const struct {
     CASE(absolute_timerfd), CASE(periodic_timerfd), CASE(socket_timeout), CASE(send_timeout),
     CASE(split_requests), CASE(busy_exchange), CASE(ended_wait), CASE(stopped_child),
     CASE(data_during_pause), CASE(exec_in_thread), CASE(clocks), CASE(file_times),
+    CASE(ignored_signal_without_timeout), CASE(ignored_then_handled_signal),
+    CASE(handled_then_ignored_signal), CASE(clocks_after_exec),
     /* These are not listed. */
-    CASE(client), CASE(uptime), CASE(ntp_time), CASE(blocked_counter),
+    CASE(client), CASE(uptime), CASE(ntp_time), CASE(blocked_counter), CASE(forbidden_prctl),
+    CASE(time_namespace), CASE(network_namespace), CASE(network_of_sibling), CASE(thread_timer),
+    CASE(null_pointer), CASE(fault_in_thread), CASE(abort), CASE(handled_fault),
+    CASE(signals_to_init),
 };
 
 int main(int count, char **values) {
@@ -440,6 +591,7 @@ int main(int count, char **values) {
         return 0;
     }
     arguments = values;
+    setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
     sigaction(SIGALRM, &(struct sigaction){.sa_handler = count_signal}, NULL);
     sem_init(&semaphore, 0, 0);
     socketpair(AF_UNIX, SOCK_STREAM, 0, ends);

@@ -1,7 +1,5 @@
 //! A system call of a traced thread.
 
-use super::sys::Registers;
-
 /// The kernel's own result for a call that starts again, unless a signal handler runs first.
 pub const ERESTARTNOHAND: i32 = 514;
 const ERESTARTSYS: i64 = 512;
@@ -35,16 +33,6 @@ pub fn is_interruption(result: i64) -> bool {
 }
 
 impl Call {
-    pub const fn of(registers: &Registers) -> Call {
-        let Registers { orig_rax, rdi, rsi, rdx, r10, r8, r9, .. } = *registers;
-        Call { number: orig_rax.cast_signed(), arguments: [rdi, rsi, rdx, r10, r8, r9] }
-    }
-
-    pub const fn in_registers(self, others: Registers) -> Registers {
-        let [rdi, rsi, rdx, r10, r8, r9] = self.arguments;
-        Registers { orig_rax: self.number.cast_unsigned(), rdi, rsi, rdx, r10, r8, r9, ..others }
-    }
-
     /// Returns an argument of type int. The kernel ignores the upper half of its register.
     pub fn int(&self, index: usize) -> i32 {
         let low = self.arguments[index] & u64::from(u32::MAX);

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::arch::numbers;
 use super::call::{Call, Treatment};
 use super::procfs::Memory;
 use super::time::{self, Format, Nanos, SECOND};
@@ -49,14 +50,14 @@ impl FileTimes {
     pub fn enter(&mut self, call: &Call, memory: &Memory) -> Treatment {
         let [first, second, third, ..] = call.arguments;
         match call.number {
-            libc::SYS_open => return check_path(first, memory),
+            numbers::OPEN => return check_path(first, memory),
             libc::SYS_openat | libc::SYS_openat2 => return check_path(second, memory),
-            libc::SYS_utime => {
+            numbers::UTIME => {
                 let seconds = memory.words::<2>(second).into_iter().flatten();
                 self.explicit.extend(seconds.map(|seconds| seconds.saturating_mul(SECOND)));
             }
-            libc::SYS_utimes => self.add_explicit(memory, second, Format::Timeval),
-            libc::SYS_futimesat => self.add_explicit(memory, third, Format::Timeval),
+            numbers::UTIMES => self.add_explicit(memory, second, Format::Timeval),
+            numbers::FUTIMESAT => self.add_explicit(memory, third, Format::Timeval),
             libc::SYS_utimensat => self.add_explicit(memory, third, Format::Timespec),
             _ if self.skips.is_empty() => {}
             _ => return Treatment::RunAndStop,

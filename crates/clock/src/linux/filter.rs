@@ -5,13 +5,10 @@ use std::sync::LazyLock;
 use libc::{BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JGT, BPF_JMP, BPF_JSET, BPF_LD, BPF_RET, sock_filter};
 
 use self::Condition::{AllClear, Always, AnySet, Equals, Futex, NonNull, NotStub, Positive};
-use super::sys::STUB_MARK;
+use super::arch::{AUDIT_ARCH, FIRST_FOREIGN_CALL, HIDES_CALL_IN_STOP, STUB_MARK, numbers};
 use crate::Role;
 
 pub const SYS_FUTEX_WAIT: i64 = 455;
-const SYS_IO_PGETEVENTS: i64 = 333;
-const AUDIT_ARCH_X86_64: u32 = 0xc000_003e;
-const X32_SYSCALL_BIT: u32 = 0x4000_0000;
 /// The futex operations whose fourth argument is a timeout.
 const TIMED_FUTEX_OPERATIONS: [i32; 5] = [
     libc::FUTEX_WAIT,
@@ -36,7 +33,7 @@ pub enum Kind {
     Timer,
     Timerfd,
     Socket,
-    /// It may change the handler of the signal by which RDTSC is emulated.
+    /// It may change the handler of the signal by which the counter is emulated.
     FaultHandler,
     /// It fails as on a kernel that lacks it, so that programs use the other calls.
     Absent,
@@ -60,12 +57,12 @@ enum Condition {
 const CALLS: &[(i64, Condition, Kind)] = &[
     (libc::SYS_clock_gettime, NotStub, Kind::Read),
     (libc::SYS_futex, Futex, Kind::Wait),
-    (libc::SYS_poll, Positive(2), Kind::Wait),
-    (libc::SYS_epoll_wait, Positive(3), Kind::Wait),
+    (numbers::POLL, Positive(2), Kind::Wait),
+    (numbers::EPOLL_WAIT, Positive(3), Kind::Wait),
     (libc::SYS_epoll_pwait, Positive(3), Kind::Wait),
     (libc::SYS_epoll_pwait2, NonNull(3), Kind::Wait),
     (libc::SYS_ppoll, NonNull(2), Kind::Wait),
-    (libc::SYS_select, NonNull(4), Kind::Wait),
+    (numbers::SELECT, NonNull(4), Kind::Wait),
     (libc::SYS_pselect6, NonNull(4), Kind::Wait),
     (libc::SYS_nanosleep, Always, Kind::Wait),
     (libc::SYS_clock_nanosleep, Always, Kind::Wait),
@@ -76,25 +73,25 @@ const CALLS: &[(i64, Condition, Kind)] = &[
     (libc::SYS_mq_timedsend, NonNull(4), Kind::Wait),
     (libc::SYS_mq_timedreceive, NonNull(4), Kind::Wait),
     (libc::SYS_gettimeofday, NonNull(0), Kind::Read),
-    (libc::SYS_time, Always, Kind::Read),
+    (numbers::TIME, Always, Kind::Read),
     (libc::SYS_times, Always, Kind::Read),
     (libc::SYS_sysinfo, Always, Kind::Read),
-    (libc::SYS_open, AllClear(1, NOT_A_FILE), Kind::File),
+    (numbers::OPEN, AllClear(1, NOT_A_FILE), Kind::File),
     (libc::SYS_openat, AllClear(2, NOT_A_FILE), Kind::File),
     (libc::SYS_openat2, Always, Kind::File),
-    (libc::SYS_stat, Always, Kind::File),
-    (libc::SYS_lstat, Always, Kind::File),
+    (numbers::STAT, Always, Kind::File),
+    (numbers::LSTAT, Always, Kind::File),
     (libc::SYS_fstat, Always, Kind::File),
     (libc::SYS_newfstatat, Always, Kind::File),
     (libc::SYS_statx, Always, Kind::File),
-    (libc::SYS_utime, NonNull(1), Kind::File),
-    (libc::SYS_utimes, NonNull(1), Kind::File),
-    (libc::SYS_futimesat, NonNull(2), Kind::File),
+    (numbers::UTIME, NonNull(1), Kind::File),
+    (numbers::UTIMES, NonNull(1), Kind::File),
+    (numbers::FUTIMESAT, NonNull(2), Kind::File),
     (libc::SYS_utimensat, NonNull(2), Kind::File),
-    (libc::SYS_rename, Always, Kind::Rename),
+    (numbers::RENAME, Always, Kind::Rename),
     (libc::SYS_renameat, Always, Kind::Rename),
     (libc::SYS_renameat2, Always, Kind::Rename),
-    (libc::SYS_alarm, Always, Kind::Timer),
+    (numbers::ALARM, Always, Kind::Timer),
     (libc::SYS_setitimer, Always, Kind::Timer),
     (libc::SYS_getitimer, Always, Kind::Timer),
     (libc::SYS_timer_create, Always, Kind::Timer),
@@ -110,7 +107,7 @@ const CALLS: &[(i64, Condition, Kind)] = &[
     (libc::SYS_io_uring_setup, Always, Kind::Absent),
     (libc::SYS_io_submit, Always, Kind::Unsupported("Linux AIO")),
     (libc::SYS_io_getevents, NonNull(4), Kind::Unsupported("Linux AIO")),
-    (SYS_IO_PGETEVENTS, NonNull(4), Kind::Unsupported("Linux AIO")),
+    (numbers::IO_PGETEVENTS, NonNull(4), Kind::Unsupported("Linux AIO")),
     (libc::SYS_recvmmsg, NonNull(4), Kind::Unsupported("the timeout of recvmmsg")),
     (libc::SYS_adjtimex, Always, Kind::Unsupported("adjtimex")),
     (libc::SYS_clock_adjtime, Always, Kind::Unsupported("adjtimex")),
@@ -119,15 +116,25 @@ const CALLS: &[(i64, Condition, Kind)] = &[
     (libc::SYS_unshare, AnySet(0, UNSUPPORTED_NAMESPACES), Kind::Unsupported(NAMESPACES)),
 ];
 
-/// The calls that an observer needs. They are the only ones that stop in real time.
+/// The calls that an observer needs. In real time, they take the place of `CALLS`.
 const OBSERVED_CALLS: &[(i64, Condition)] = &[
-    (libc::SYS_open, AnySet(1, WRITING)),
+    (numbers::OPEN, AnySet(1, WRITING)),
     (libc::SYS_openat, AnySet(2, WRITING)),
-    (libc::SYS_rename, Always),
+    (numbers::RENAME, Always),
     (libc::SYS_renameat, Always),
     (libc::SYS_renameat2, Always),
     (libc::SYS_connect, Always),
     (libc::SYS_listen, Always),
+];
+
+/// The waits that an ignored signal ends under a tracer, also without a timeout. To restart one
+/// where a later stop hides its arguments, the tracer has to see it begin.
+const INTERRUPTIBLE_CALLS: &[(i64, Condition)] = &[
+    (libc::SYS_epoll_pwait, NonNull(3)),
+    (libc::SYS_epoll_pwait2, Always),
+    (libc::SYS_rt_sigtimedwait, Always),
+    (libc::SYS_semtimedop, Always),
+    (libc::SYS_semop, Always),
 ];
 
 /// Returns the filter for a kind of process.
@@ -143,6 +150,9 @@ pub fn of(role: Role) -> &'static [sock_filter] {
 }
 
 pub fn kind_of(number: i64) -> Kind {
+    if INTERRUPTIBLE_CALLS.iter().any(|(known, _)| *known == number) {
+        return Kind::Wait;
+    }
     let found = CALLS.iter().find(|(known, ..)| *known == number);
     found.map_or(Kind::Unsupported("32-bit system calls"), |(.., kind)| *kind)
 }
@@ -183,6 +193,14 @@ impl Program {
         self.0.push(sock_filter { jf, ..statement(BPF_JMP | test, value) });
         self.0.extend(block);
         self
+    }
+
+    /// Adds a block for a call, unless this architecture lacks the call.
+    fn on_call(self, number: i64, block: &[sock_filter]) -> Program {
+        match u32::try_from(number) {
+            Ok(number) => self.when(BPF_JEQ, number, block),
+            Err(_) => self,
+        }
     }
 }
 
@@ -228,16 +246,23 @@ fn compile(condition: Condition) -> Vec<sock_filter> {
 }
 
 fn build(role: Role) -> Vec<sock_filter> {
-    let architecture = statement(BPF_JMP | BPF_JEQ, AUDIT_ARCH_X86_64);
+    let architecture = statement(BPF_JMP | BPF_JEQ, AUDIT_ARCH);
     let mut program = Program::default()
         .then(load(4))
         .then(sock_filter { jt: 1, ..architecture })
         .then(stop())
-        .then(load(0))
-        .when(BPF_JGE, X32_SYSCALL_BIT, &[stop()]);
+        .then(load(0));
+    if let Some(number) = FIRST_FOREIGN_CALL {
+        program = program.when(BPF_JGE, number, &[stop()]);
+    }
+    if HIDES_CALL_IN_STOP {
+        for (number, condition) in INTERRUPTIBLE_CALLS {
+            program = program.on_call(*number, &compile(*condition));
+        }
+    }
     if role == Role::RealTime {
         for (number, condition) in OBSERVED_CALLS {
-            program = program.when(BPF_JEQ, call_number(*number), &compile(*condition));
+            program = program.on_call(*number, &compile(*condition));
         }
         return program.then(allow()).0;
     }
@@ -245,18 +270,14 @@ fn build(role: Role) -> Vec<sock_filter> {
         if role == Role::Server && matches!(kind, Kind::File | Kind::Rename | Kind::FaultHandler) {
             continue;
         }
-        program = program.when(BPF_JEQ, call_number(*number), &compile(*condition));
+        program = program.on_call(*number, &compile(*condition));
     }
     if role == Role::Server {
         // The error number 0 makes a call succeed without running.
         let succeed = statement(BPF_RET, libc::SECCOMP_RET_ERRNO);
         for number in [libc::SYS_fsync, libc::SYS_fdatasync] {
-            program = program.when(BPF_JEQ, call_number(number), &[succeed]);
+            program = program.on_call(number, &[succeed]);
         }
     }
     program.then(allow()).0
-}
-
-fn call_number(number: i64) -> u32 {
-    u32::try_from(number).expect("the number of a call is positive")
 }

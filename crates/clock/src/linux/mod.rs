@@ -4,8 +4,10 @@
 //! `filter` stops it at each other `call` that depends on time. The `tracer` thread passes each
 //! `stop` to the module for its kind: `wait`, `read`, `files`, `timers`, `timerfd` or `sockets`.
 //! The `state` has the resulting deadlines, and `idle` tells from `procfs` whether all threads
-//! wait. The deadlines of `servers` are less exact. All unsafe code is in `sys`.
+//! wait. The deadlines of `servers` are less exact. `arch` has what depends on the architecture.
+//! All other unsafe code is in `sys`.
 
+mod arch;
 mod call;
 mod files;
 mod filter;
@@ -76,6 +78,14 @@ fn wait_for_stop(process: i32) -> io::Result<()> {
 }
 
 impl Simulation {
+    /// Fails if a process could read the real time from the counter unnoticed.
+    pub fn check_counter() -> Result<(), Unavailable> {
+        if arch::can_trap_counter() {
+            return Ok(());
+        }
+        Err(Unavailable::Counter { kernel: procfs::kernel_release() })
+    }
+
     pub fn start() -> Result<Simulation, Unavailable> {
         vdso::PATCH.as_ref().ok_or(Unavailable::Vdso)?;
         let simulation = Simulation::start_tracer().map_err(Unavailable::Tracing)?;
@@ -143,7 +153,9 @@ impl Simulation {
             // The kernel's absolute timeouts are late by the time that was skipped.
             self.skip(time::to_duration(servers::MIN_IDLE_WAIT).saturating_sub(self.skipped()));
         }
-        sys::trace_from_start(command, filter::of(role), role == Role::Application);
+        let prepare_counter =
+            if role == Role::Application { arch::trap_counter_before_exec } else { || Ok(()) };
+        sys::trace_from_start(command, filter::of(role), prepare_counter);
         let mut child = Child::start(command, find_sibling)?;
         let status =
             self.pass_to_tracer(child.id().cast_signed(), role, observer).inspect_err(|error| {

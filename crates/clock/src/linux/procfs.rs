@@ -73,6 +73,11 @@ pub fn is_exiting(thread: i32) -> bool {
     }
 }
 
+pub fn kernel_release() -> String {
+    let release = fs::read_to_string("/proc/sys/kernel/osrelease");
+    release.map_or_else(|_| "of an unknown version".into(), |release| release.trim_end().into())
+}
+
 pub fn program(process: i32) -> String {
     let name = fs::read(format!("/proc/{process}/comm")).unwrap_or_else(|_| "a process".into());
     String::from_utf8_lossy(&name).trim_end().escape_debug().to_string()

@@ -5,13 +5,14 @@ use std::io;
 use std::process::ExitStatus;
 use std::sync::{Arc, OnceLock};
 
+use super::arch::{self, Cpu, Registers};
 use super::call::Call;
 use super::files::FileTimes;
 use super::filter::NAMESPACES;
 use super::procfs::{self, Activity, Memory, Position, StatFile, SyscallFile};
 use super::servers::Servers;
 use super::sockets::Sockets;
-use super::sys::{self, Alarm, Registers, Request};
+use super::sys::{self, Alarm, Request};
 use super::time::{self, Format, MICROSECOND, MILLISECOND, NEVER, Nanos, Setting};
 use super::timerfd::Timerfds;
 use super::timers::Timers;
@@ -36,6 +37,8 @@ pub struct Process {
     pub handles_faults: bool,
     /// The signal in place of which the tracer has killed it.
     pub fatal_signal: Option<i32>,
+    /// Whether its reads of the counter are emulated. A process inherits this from its parent.
+    pub traps_counter: bool,
 }
 
 /// How far a thread is with a call that the tracer has put before its own.
@@ -58,6 +61,9 @@ pub struct Thread {
     /// Whether a signal such as SIGSTOP has stopped it.
     pub is_paused: bool,
     pub insertion: Option<Insertion>,
+    /// Whether the tracer has attached to it, and has not seen it stop yet.
+    pub is_new_command: bool,
+    pub cpu: Cpu,
 }
 
 impl Thread {
@@ -72,6 +78,11 @@ impl Thread {
         let Some(wait) = self.wait.take() else { return Ok(false) };
         let is_blocked = match self.syscall.position()? {
             Position::Running => false,
+            Position::Elsewhere
+                if arch::HIDES_CALL_IN_STOP && self.stat.activity() != Activity::Asleep =>
+            {
+                false
+            }
             Position::InCall(call)
                 if call.continues(&wait.call)
                     && (wait.sleeps.is_none() || wait.sleeps == procfs::sleeps(id)) =>
@@ -139,6 +150,8 @@ impl State {
             is_interrupted: false,
             is_paused: false,
             insertion: None,
+            is_new_command: false,
+            cpu: Cpu::default(),
         };
         if process == id {
             let memory = Memory::open(id)?;
@@ -153,17 +166,26 @@ impl State {
             }
             let handles_faults = procfs::handles(id, libc::SIGSEGV)?;
             let timers = Timers::default();
-            let new = Process { memory, vdso, timers, handles_faults, fatal_signal: None };
+            let traps_counter = !self.keeps_real_time
+                && !thread.is_server
+                && self.processes.get(&parent).is_none_or(|parent| parent.traps_counter);
+            let new =
+                Process { memory, vdso, timers, handles_faults, fatal_signal: None, traps_counter };
             self.processes.insert(id, new);
-            // This covers the flags of `clone3`, which a filter cannot read.
-            if self.processes.contains_key(&parent)
-                && ["time", "net"].iter().any(|kind| procfs::namespaces_differ(kind, id, parent))
-            {
-                self.reject(id, NAMESPACES);
+            if self.processes.contains_key(&parent) {
+                self.compare_namespaces(id, parent);
             }
         }
         self.threads.insert(id, thread);
         Ok(())
+    }
+
+    /// Rejects a thread with other clocks or another network than an older one. This covers the
+    /// flags of `clone3`, which a filter cannot read.
+    pub fn compare_namespaces(&mut self, id: i32, older: i32) {
+        if ["time", "net"].iter().any(|kind| procfs::namespaces_differ(kind, id, older)) {
+            self.reject(id, NAMESPACES);
+        }
     }
 
     pub fn timer_deadline(&self) -> Option<Nanos> {

@@ -1,21 +1,23 @@
 //! Handles each kind of stop of a traced thread.
 
 use std::io;
+use std::mem::take;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 use std::sync::Arc;
 
-use super::call::{Call, ERESTARTNOHAND, Treatment, failure, is_interruption};
+use super::arch::{self, Access as _, Registers, Stop, Stopped, Tracker as _};
+use super::call::{Call, Treatment, failure, is_interruption};
 use super::filter::{Kind, kind_of};
 use super::sockets::SocketCall;
 use super::state::{INACCESSIBLE, Insertion, Process, State};
-use super::sys::{self, Registers, Request, Waited};
+use super::sys::{self, Request, Waited};
 use super::wait::Wait;
 use super::{procfs, read, writes};
 
 /// The signal of a stop at the end of a system call.
 const SYSCALL_STOP: i32 = libc::SIGTRAP | 0x80;
-const SYSCALL_INSTRUCTION_SIZE: u64 = 2;
+const UNTRAPPED_COUNTER: &str = "a seccomp filter that forbids prctl(PR_SET_TSC)";
 const FAULT_SIGNALS: [i32; 5] =
     [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP];
 
@@ -28,8 +30,13 @@ struct Resume {
 const CONTINUE: Resume = Resume { request: Request::Continue, signal: 0 };
 const CONTINUE_TO_EXIT: Resume = Resume { request: Request::ContinueToExit, signal: 0 };
 
-fn set_result(thread: i32, registers: &Registers, result: i64) -> io::Result<()> {
-    sys::set_registers(thread, &Registers { rax: result.cast_unsigned(), ..*registers })
+/// The kernel lets a traced PID 1 survive a fault, which it would then repeat forever. The same
+/// signal from a process has no positive code, and PID 1 ignores it.
+fn is_fatal_fault_of_init(thread: i32, signal: i32) -> io::Result<bool> {
+    Ok(FAULT_SIGNALS.contains(&signal)
+        && procfs::is_init(thread)
+        && !procfs::handles(thread, signal)?
+        && sys::signal_code(thread)? > 0)
 }
 
 impl State {
@@ -48,7 +55,7 @@ impl State {
         let signal = libc::WSTOPSIG(status);
         let resume = self.handle_stop(id, event, signal).unwrap_or_else(|_| {
             // SIGKILL ends a stop at any moment.
-            if sys::registers(id).is_ok() {
+            if sys::is_stopped(id) {
                 self.reject(id, INACCESSIBLE);
             }
             if event == 0 && signal != SYSCALL_STOP {
@@ -65,23 +72,44 @@ impl State {
             return self.replace_program(id).map(|()| CONTINUE);
         }
         self.add_thread(id)?;
-        let registers = sys::registers(id)?;
+        if self.threads.get_mut(&id).is_some_and(|thread| take(&mut thread.is_new_command)) {
+            self.trap_counter(id)?;
+        }
         match event {
-            libc::PTRACE_EVENT_SECCOMP => return self.enter_call(id, &registers),
+            libc::PTRACE_EVENT_SECCOMP => {
+                let registers = self.registers(id, Stop::Entry)?;
+                return self.enter_call(id, &registers);
+            }
             libc::PTRACE_EVENT_STOP => {
                 let is_paused = signal != libc::SIGTRAP;
                 self.threads.entry(id).and_modify(|thread| thread.is_paused = is_paused);
                 if is_paused {
                     return Ok(Resume { request: Request::Listen, signal: 0 });
                 }
+                let registers = self.registers(id, Stop::Event)?;
                 self.end_wait(id, &registers, None)?;
             }
-            0 if signal == SYSCALL_STOP => self.exit_call(id, &registers)?,
-            0 => return self.deliver(id, &registers, signal),
-            // A new thread counts as busy from now on. An error shows again at its first stop.
-            _ => drop(self.add_thread(sys::event_thread(id)?)),
+            0 if signal == SYSCALL_STOP => {
+                let registers = self.registers(id, Stop::Exit)?;
+                self.exit_call(id, &registers)?;
+            }
+            0 => return self.deliver(id, signal),
+            _ => {
+                let new = sys::event_thread(id)?;
+                // A new thread counts as busy from now on. An error shows again at its first stop.
+                drop(self.add_thread(new));
+                self.compare_namespaces(new, id);
+            }
         }
         Ok(CONTINUE)
+    }
+
+    fn registers(&mut self, id: i32, stop: Stop) -> io::Result<Registers> {
+        let thread = self.threads.get_mut(&id).ok_or(io::ErrorKind::NotFound)?;
+        let memory = &self.processes.get(&thread.process).ok_or(io::ErrorKind::NotFound)?.memory;
+        let wait = thread.wait.filter(|_| stop == Stop::Event && thread.is_interrupted);
+        let interrupted = wait.map(|wait| wait.call);
+        thread.cpu.registers(&Stopped { thread: id, stop, memory, interrupted })
     }
 
     /// Handles `execve`, after which the calling thread has the ID of its process.
@@ -90,30 +118,45 @@ impl State {
         self.threads.remove(&id);
         let old = self.processes.remove(&id);
         self.add_thread(id)?;
-        if let Some(old) = old {
-            self.processes.entry(id).and_modify(|new| new.timers = old.timers.after_exec());
+        if let Some(old) = old
+            && let Some(new) = self.processes.get_mut(&id)
+        {
+            new.timers = old.timers.after_exec();
+            new.traps_counter = old.traps_counter;
+        }
+        self.trap_counter(id)
+    }
+
+    /// Prepares a process that is stopped before the first instruction of its program.
+    fn trap_counter(&self, id: i32) -> io::Result<()> {
+        let process = self.processes.get(&id).ok_or(io::ErrorKind::NotFound)?;
+        if process.traps_counter && arch::can_trap_counter() {
+            arch::trap_counter_after_exec(id, process.vdso.stub)?;
         }
         Ok(())
     }
 
-    fn deliver(&mut self, id: i32, registers: &Registers, signal: i32) -> io::Result<Resume> {
-        if signal == libc::SIGSEGV
-            && let Some(process) = self.processes.get(&self.threads[&id].process)
-            && let Some(emulated) = read::emulate_counter(*registers, &process.memory, self.now())
-        {
+    fn deliver(&mut self, id: i32, signal: i32) -> io::Result<Resume> {
+        let registers = self.registers(id, Stop::Signal)?;
+        let process_id = self.threads[&id].process;
+        let process = &self.processes[&process_id];
+        if signal == libc::SIGSEGV && registers.emulate_counter(&process.memory, self.now())? {
             // The kernel removes the handler of a signal that a fault raises while it is blocked.
             if process.handles_faults && !procfs::handles(id, signal)? {
-                self.reject(id, "the RDTSC instruction while SIGSEGV is blocked");
+                self.reject(id, arch::BLOCKED_COUNTER);
             }
-            return sys::set_registers(id, &emulated).map(|()| CONTINUE);
+            return Ok(CONTINUE);
+        } else if signal == libc::SIGTRAP && registers.skip_failed_trap(&process.memory)? {
+            self.reject(id, UNTRAPPED_COUNTER);
+            return Ok(CONTINUE);
+        } else if is_fatal_fault_of_init(id, signal)? {
+            let process = self.processes.entry(process_id);
+            process.and_modify(|process| process.fatal_signal = Some(signal));
+            sys::kill(process_id, libc::SIGKILL);
         }
-        // The kernel lets a traced PID 1 survive a fault, which it would then repeat forever.
-        if FAULT_SIGNALS.contains(&signal) && procfs::is_init(id) && !procfs::handles(id, signal)? {
-            let process = self.threads[&id].process;
-            self.processes.entry(process).and_modify(|process| process.fatal_signal = Some(signal));
-            sys::kill(process, libc::SIGKILL);
-        }
-        self.end_wait(id, registers, Some(signal))?;
+        self.end_wait(id, &registers, Some(signal))?;
+        let thread = self.threads.get_mut(&id).ok_or(io::ErrorKind::NotFound)?;
+        thread.cpu.prepare_signal(&registers, signal)?;
         Ok(Resume { signal, ..CONTINUE })
     }
 
@@ -122,9 +165,9 @@ impl State {
         let now = self.now();
         let thread = self.threads.get_mut(&id).ok_or(io::ErrorKind::NotFound)?;
         let memory = &self.processes.get(&thread.process).ok_or(io::ErrorKind::NotFound)?.memory;
-        let is_by_tracer = signal.is_none() && std::mem::take(&mut thread.is_interrupted);
-        let call = Call::of(registers);
-        let result = registers.rax.cast_signed();
+        let is_by_tracer = signal.is_none() && take(&mut thread.is_interrupted);
+        let call = registers.call();
+        let result = registers.result();
         if call.number < 0 || !is_interruption(result) {
             return Ok(());
         }
@@ -134,7 +177,7 @@ impl State {
             // After any other stop, the kernel first has to look for an event.
             if is_by_tracer && wait.deadline <= now {
                 thread.wait = None;
-                return set_result(id, registers, wait.expire(memory));
+                return registers.set_result(wait.expire(memory));
             }
             wait.write_remaining(memory, now);
             thread.check_at = Some(wait.deadline);
@@ -144,8 +187,11 @@ impl State {
             && signal.map_or(Ok(is_by_tracer), |signal| procfs::ignores(id, signal))?
         {
             thread.restarted = wait;
-            set_result(id, registers, failure(ERESTARTNOHAND))?;
-        } else if signal.is_some() {
+            thread.cpu.restart_call(registers)?;
+        } else if let Some(signal) = signal
+            && thread.restarted.is_some()
+            && !procfs::ignores(id, signal)?
+        {
             thread.restarted = None;
         }
         if let Some(time) = thread.check_at {
@@ -155,14 +201,12 @@ impl State {
     }
 
     fn enter_call(&mut self, id: i32, registers: &Registers) -> io::Result<Resume> {
-        match self.choose_treatment(id, Call::of(registers)).ok_or(io::ErrorKind::NotFound)? {
+        match self.choose_treatment(id, registers.call()).ok_or(io::ErrorKind::NotFound)? {
             Treatment::Run => {}
             Treatment::RunAndStop => return Ok(CONTINUE_TO_EXIT),
-            Treatment::Return(result) => {
-                set_result(id, &Registers { orig_rax: u64::MAX, ..*registers }, result)?;
-            }
+            Treatment::Return(result) => registers.skip_call(result)?,
             Treatment::Precede(call) => {
-                sys::set_registers(id, &call.in_registers(*registers))?;
+                registers.replace_call(call)?;
                 let insertion = Insertion::Running(Box::new(*registers));
                 self.threads.entry(id).and_modify(|thread| thread.insertion = Some(insertion));
                 return Ok(CONTINUE_TO_EXIT);
@@ -233,21 +277,21 @@ impl State {
         let now = self.now();
         let thread = self.threads.get_mut(&id).ok_or(io::ErrorKind::NotFound)?;
         let process = self.processes.get_mut(&thread.process).ok_or(io::ErrorKind::NotFound)?;
-        let call = Call::of(registers);
-        let result = registers.rax.cast_signed();
+        let call = registers.call();
+        let result = registers.result();
         if let Some(Insertion::Running(saved)) = thread.insertion.take() {
-            thread.insertion = Some(Insertion::Done { original: Call::of(&saved), result });
-            let rip = saved.rip - SYSCALL_INSTRUCTION_SIZE;
-            return sys::set_registers(id, &Registers { rip, rax: saved.orig_rax, ..*saved });
+            thread.insertion = Some(Insertion::Done { original: saved.call(), result });
+            return saved.repeat_call();
         }
         match kind_of(call.number) {
             Kind::Wait => {
-                thread.wait.iter().for_each(|wait| wait.write_remaining(&process.memory, now))
+                thread.wait.iter().for_each(|wait| wait.write_remaining(&process.memory, now));
+                thread.wait.take_if(|_| !is_interruption(result));
             }
             Kind::Socket => self.sockets.exit(thread.process, &call, result),
             _ if result < 0 => {}
             Kind::Read => {
-                set_result(id, registers, read::exit(&call, result, &process.memory, self.offset))?;
+                registers.set_result(read::exit(&call, result, &process.memory, self.offset))?;
             }
             Kind::File => self.files.exit(&call, &process.memory),
             Kind::Timer => process.timers.add(thread.process, &call, &process.memory),

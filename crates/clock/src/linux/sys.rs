@@ -1,4 +1,4 @@
-//! Safe wrappers of system calls. This is the only module of the project with unsafe code.
+//! Safe wrappers of system calls. Only this module and `arch` have unsafe code.
 //!
 //! Each pointer that is passed to the kernel refers to a live value of the type that the manual
 //! page of the call names. No function here can change the memory of this process in another way.
@@ -13,99 +13,21 @@ use std::ptr::null_mut;
 
 use libc::{c_int, c_long, sock_filter, syscall};
 
-pub type Registers = libc::user_regs_struct;
 /// A `struct itimerspec`: the seconds and nanoseconds of the interval, and those of the value.
 pub type TimerWords = [i64; 4];
 
-pub const STUB_SIZE: usize = 256;
-/// The third argument of the stub's own `clock_gettime`, by which the filter recognizes it.
-pub const STUB_MARK: u32 = 0x5eed_c10c;
-/// One bit for each clock ID that advances with time, and not with the use of the CPU.
-pub const SIMULATED_CLOCKS: u32 = 0b1011_1111_0011;
-pub const STUB_GETTIMEOFDAY: u64 = 112;
-pub const STUB_TIME: u64 = 192;
-pub const STUB_OFFSET: u64 = 248;
-
-// The replacements of `clock_gettime`, `gettimeofday` and `time`, followed by the offset that they
-// add. To this process, they are only data.
-std::arch::global_asm!(
-    ".pushsection .rodata.seedlog_clock_stub, \"a\"",
-    ".globl seedlog_clock_stub",
-    "seedlog_clock_stub:",
-    "2:  mov edx, {mark}",
-    "    mov eax, {clock_gettime}",
-    "    syscall",
-    "    test eax, eax",
-    "    jnz 3f",
-    "    cmp edi, 31",
-    "    ja 3f",
-    "    mov ecx, {clocks}",
-    "    bt ecx, edi",
-    "    jnc 3f",
-    "    mov rax, [rip + 7f]",
-    "    add rax, [rsi + 8]",
-    "    xor edx, edx",
-    "    mov ecx, 1000000000",
-    "    div rcx",
-    "    add [rsi], rax",
-    "    mov [rsi + 8], rdx",
-    "    xor eax, eax",
-    // A later direct system call must not find the mark in this register.
-    "3:  xor edx, edx",
-    "    ret",
-    ".org {gettimeofday}",
-    "    test rsi, rsi",
-    "    jz 4f",
-    "    mov qword ptr [rsi], 0",
-    "4:  test rdi, rdi",
-    "    jz 5f",
-    "    mov rsi, rdi",
-    "    xor edi, edi",
-    "    call 2b",
-    "    mov rax, [rsi + 8]",
-    "    mov ecx, 1000",
-    "    div rcx",
-    "    mov [rsi + 8], rax",
-    "5:  xor eax, eax",
-    "    ret",
-    ".org {time}",
-    "    mov r8, rdi",
-    "    sub rsp, 24",
-    "    mov rsi, rsp",
-    "    xor edi, edi",
-    "    call 2b",
-    "    mov rax, [rsp]",
-    "    add rsp, 24",
-    "    test r8, r8",
-    "    jz 6f",
-    "    mov [r8], rax",
-    "6:  ret",
-    ".org {offset}",
-    "7:  .quad 0",
-    ".org {size}",
-    ".popsection",
-    mark = const STUB_MARK,
-    clock_gettime = const libc::SYS_clock_gettime,
-    clocks = const SIMULATED_CLOCKS,
-    gettimeofday = const STUB_GETTIMEOFDAY,
-    time = const STUB_TIME,
-    offset = const STUB_OFFSET,
-    size = const STUB_SIZE,
-);
-
-// SAFETY: The assembly above defines this many read-only bytes.
-unsafe extern "C" {
-    #[link_name = "seedlog_clock_stub"]
-    pub safe static STUB: [u8; STUB_SIZE];
-}
-
-fn check(result: impl Into<c_long>) -> io::Result<c_long> {
+pub fn check(result: impl Into<c_long>) -> io::Result<c_long> {
     let result = result.into();
     if result == -1 { Err(io::Error::last_os_error()) } else { Ok(result) }
 }
 
-/// Makes a command stop at its start, at the calls of a filter, and optionally at each RDTSC.
-pub fn trace_from_start(command: &mut Command, filter: &'static [sock_filter], traps_rdtsc: bool) {
+/// Makes a command stop at its start and at the calls of a filter. `prepare_counter` runs just
+/// before `execve`, and may only make system calls.
+pub fn trace_from_start(
+    command: &mut Command,
+    filter: &'static [sock_filter],
+    prepare_counter: fn() -> io::Result<()>,
+) {
     let len = u16::try_from(filter.len()).expect("the filter is short");
     let prepare = move || {
         let program = libc::sock_fprog { len, filter: filter.as_ptr().cast_mut() };
@@ -117,11 +39,8 @@ pub fn trace_from_start(command: &mut Command, filter: &'static [sock_filter], t
         unsafe {
             check(libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1_u64, 0_u64, 0_u64, 0_u64))?;
             check(syscall(libc::SYS_seccomp, mode, flags, &raw const program))?;
-            if traps_rdtsc {
-                check(libc::prctl(libc::PR_SET_TSC, c_long::from(libc::PR_TSC_SIGSEGV)))?;
-            }
         }
-        Ok(())
+        prepare_counter()
     };
     // SAFETY: The closure runs after a fork. It makes system calls, and neither allocates nor
     // locks.
@@ -155,19 +74,20 @@ pub fn ptrace(request: Request, thread: i32, data: c_int) -> io::Result<()> {
     check(unsafe { libc::ptrace(request, thread, 0_u64, c_long::from(data)) }).map(drop)
 }
 
-pub fn registers(thread: i32) -> io::Result<Registers> {
-    // SAFETY: The struct consists of integers, and the request fills exactly this type.
+/// Returns the `si_code` of the signal that a thread is about to get.
+pub fn signal_code(thread: i32) -> io::Result<c_int> {
+    // SAFETY: Zeros are valid for the struct, and the request fills exactly this type.
     unsafe {
-        let mut registers: Registers = zeroed();
-        check(libc::ptrace(libc::PTRACE_GETREGS, thread, 0_u64, &raw mut registers))?;
-        Ok(registers)
+        let mut info: libc::siginfo_t = zeroed();
+        check(libc::ptrace(libc::PTRACE_GETSIGINFO, thread, 0_u64, &raw mut info))?;
+        Ok(info.si_code)
     }
 }
 
-pub fn set_registers(thread: i32, registers: &Registers) -> io::Result<()> {
-    // SAFETY: The request reads exactly this type.
-    check(unsafe { libc::ptrace(libc::PTRACE_SETREGS, thread, 0_u64, &raw const *registers) })
-        .map(drop)
+pub fn is_stopped(thread: i32) -> bool {
+    let mut message = 0_u64;
+    // SAFETY: The request writes one unsigned long. It fails unless the thread is stopped.
+    unsafe { libc::ptrace(libc::PTRACE_GETEVENTMSG, thread, 0_u64, &raw mut message) == 0 }
 }
 
 /// Returns the ID of the thread that a fork has created, or that has called `execve`.
@@ -224,11 +144,6 @@ pub fn read_clock(clock: c_int) -> io::Result<i64> {
     // SAFETY: The call writes exactly this type.
     check(unsafe { libc::clock_gettime(clock, &raw mut time) })?;
     Ok(time.tv_sec * 1_000_000_000 + time.tv_nsec)
-}
-
-pub fn read_cycles() -> u64 {
-    // SAFETY: Every x86-64 processor has this instruction.
-    unsafe { std::arch::x86_64::_rdtsc() }
 }
 
 /// Duplicates a file descriptor of a traced process.

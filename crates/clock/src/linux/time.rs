@@ -12,6 +12,8 @@ pub const MILLISECOND: Nanos = 1_000_000;
 pub const SECOND: Nanos = 1_000_000_000;
 /// Longer times are cut to this, about 127 years, so that sums do not overflow.
 pub const NEVER: Nanos = 4_000_000_000 * SECOND;
+/// One bit for each clock ID that advances with time, and not with the use of the CPU.
+pub const SIMULATED_CLOCKS: u32 = 0b1011_1111_0011;
 
 pub fn to_duration(time: Nanos) -> Duration {
     Duration::from_nanos(time.max(0).cast_unsigned())
@@ -28,7 +30,7 @@ pub fn from_duration(duration: Duration) -> Nanos {
 }
 
 pub fn is_simulated(clock: i32) -> bool {
-    (0..32).contains(&clock) && sys::SIMULATED_CLOCKS >> clock & 1 == 1
+    (0..32).contains(&clock) && SIMULATED_CLOCKS >> clock & 1 == 1
 }
 
 /// Reads a real clock. That of a process that has exited is zero.

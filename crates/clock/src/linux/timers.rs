@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use super::arch::numbers;
 use super::call::{Call, Treatment};
 use super::procfs::{self, Memory};
 use super::sys;
@@ -64,7 +65,7 @@ impl Timers {
         let [_, second, third, _, _, _] = call.arguments;
         let old = self.alarm.setting(now);
         match call.number {
-            libc::SYS_alarm => {
+            numbers::ALARM => {
                 let value = Nanos::from(call.int(0).cast_unsigned()) * SECOND;
                 self.alarm.set(Setting { value, interval: 0 }, now);
                 let seconds = (old.value + SECOND / 2) / SECOND;

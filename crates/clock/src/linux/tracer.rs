@@ -90,6 +90,7 @@ fn attach(state: &mut State, process: i32, role: Role) -> io::Result<Arc<OnceLoc
     if state.add_thread(process).is_err() {
         state.reject(process, INACCESSIBLE);
     }
+    state.threads.entry(process).and_modify(|thread| thread.is_new_command = true);
     sys::kill(process, libc::SIGCONT);
     Ok(state.statuses.entry(process).or_default().clone())
 }

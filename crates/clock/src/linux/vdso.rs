@@ -6,17 +6,11 @@
 use std::sync::LazyLock;
 use std::{fs, io};
 
+use super::arch::{self, FUNCTIONS, Function, JUMP_SIZE, STUB_OFFSET, STUB_SIZE};
 use super::procfs::Memory;
-use super::sys::{STUB, STUB_GETTIMEOFDAY, STUB_OFFSET, STUB_SIZE, STUB_TIME};
 
-const FUNCTIONS: [(&[u8], u64); 3] = [
-    (b"__vdso_clock_gettime\0", 0),
-    (b"__vdso_gettimeofday\0", STUB_GETTIMEOFDAY),
-    (b"__vdso_time\0", STUB_TIME),
-];
+/// The smallest size of a page. The stub is also within the last one of any larger size.
 const PAGE_SIZE: u64 = 4096;
-const JUMP_OPCODE: u8 = 0xe9;
-const JUMP_SIZE: u64 = 5;
 const PROGRAM_HEADER_SIZE: u64 = 56;
 const SECTION_HEADER_SIZE: u64 = 64;
 const SYMBOL_SIZE: u64 = 24;
@@ -88,16 +82,14 @@ impl Image {
             return None;
         }
         // A child of vfork shares the offset of its parent, so the stub must not reset that.
-        let code = STUB[..usize::try_from(STUB_OFFSET).ok()?].to_vec();
+        let code = arch::stub()[..usize::try_from(STUB_OFFSET).ok()?].to_vec();
         let mut changes = vec![Change { position: stub, bytes: code }];
-        for (name, replacement) in FUNCTIONS {
+        for Function { name, replacement } in FUNCTIONS {
             let position = self.function(name)?;
-            let distance = (stub + replacement).checked_sub(position + JUMP_SIZE)?;
-            let mut bytes = vec![JUMP_OPCODE];
-            bytes.extend(u32::try_from(distance).ok()?.to_le_bytes());
+            let bytes = arch::jump(position, stub + replacement)?;
             changes.push(Change { position, bytes });
         }
-        Some(Patch { changes, offset_position: stub + STUB_OFFSET })
+        Some(Patch { changes, stub })
     }
 }
 
@@ -108,13 +100,14 @@ struct Change {
 
 pub struct Patch {
     changes: Vec<Change>,
-    offset_position: u64,
+    stub: u64,
 }
 
 /// Addresses in a patched process.
 #[derive(Clone, Copy)]
 pub struct Patched {
     pub base: u64,
+    pub stub: u64,
     /// Where the process reads how far the clock is ahead.
     pub offset: u64,
 }
@@ -122,7 +115,8 @@ pub struct Patched {
 pub fn locate(process: i32) -> io::Result<Patched> {
     let patch = PATCH.as_ref().ok_or(io::ErrorKind::Unsupported)?;
     let base = base_of(process)?;
-    Ok(Patched { base, offset: base + patch.offset_position })
+    let stub = base + patch.stub;
+    Ok(Patched { base, stub, offset: stub + STUB_OFFSET })
 }
 
 pub fn apply(vdso: &Patched, memory: &Memory) -> io::Result<()> {

@@ -8,6 +8,7 @@ use std::net::TcpStream;
 
 use libc::{CLOCK_MONOTONIC, CLOCK_REALTIME, EAGAIN, ETIMEDOUT};
 
+use super::arch::numbers;
 use super::call::{Call, failure};
 use super::filter::SYS_FUTEX_WAIT;
 use super::procfs::Memory;
@@ -26,9 +27,9 @@ enum Timeout {
 fn timeout_of(call: &Call) -> Option<Timeout> {
     let relative = |argument| Timeout::Relative(argument, Format::Timespec);
     Some(match call.number {
-        libc::SYS_poll => Timeout::Milliseconds(2),
-        libc::SYS_epoll_wait | libc::SYS_epoll_pwait => Timeout::Milliseconds(3),
-        libc::SYS_select => Timeout::Relative(4, Format::Timeval),
+        numbers::POLL => Timeout::Milliseconds(2),
+        numbers::EPOLL_WAIT | libc::SYS_epoll_pwait => Timeout::Milliseconds(3),
+        numbers::SELECT => Timeout::Relative(4, Format::Timeval),
         libc::SYS_nanosleep => relative(0),
         libc::SYS_ppoll | libc::SYS_rt_sigtimedwait => relative(2),
         libc::SYS_epoll_pwait2 | libc::SYS_semtimedop => relative(3),
@@ -62,14 +63,15 @@ pub struct Wait {
 }
 
 impl Wait {
-    /// Returns `None` if the call does not block, or if the kernel will reject its timeout.
+    /// Returns `None` if the call has no timeout, does not block, or will be rejected.
     pub fn begin(call: Call, memory: &Memory, now: Nanos) -> Option<Wait> {
         let timeout = timeout_of(&call)?;
         let deadline = match timeout {
+            Timeout::Milliseconds(argument) if call.int(argument) <= 0 => return None,
             Timeout::Milliseconds(argument) => now + Nanos::from(call.int(argument)) * MILLISECOND,
             Timeout::Relative(argument, format) => {
                 let mut words: [i64; 2] = memory.words(call.arguments[argument])?;
-                if call.number == libc::SYS_select {
+                if call.number == numbers::SELECT {
                     // This call alone accepts a fraction of more than a second.
                     words = [words[0].checked_add(words[1] / 1_000_000)?, words[1] % 1_000_000];
                 }
@@ -87,14 +89,14 @@ impl Wait {
     pub fn is_sleep(&self) -> bool {
         match self.call.number {
             libc::SYS_nanosleep | libc::SYS_clock_nanosleep => true,
-            libc::SYS_select | libc::SYS_pselect6 => self.call.int(0) == 0,
+            numbers::SELECT | libc::SYS_pselect6 => self.call.int(0) == 0,
             _ => false,
         }
     }
 
     /// Returns whether the kernel reports the remaining time, however the call ends.
     pub const fn updates_timeout(&self) -> bool {
-        matches!(self.call.number, libc::SYS_select | libc::SYS_pselect6 | libc::SYS_ppoll)
+        matches!(self.call.number, numbers::SELECT | libc::SYS_pselect6 | libc::SYS_ppoll)
     }
 
     /// Replaces the remaining time that the kernel has reported.
@@ -111,7 +113,7 @@ impl Wait {
     /// Does what the kernel does at the timeout, and returns the result of the call.
     pub fn expire(&self, memory: &Memory) -> i64 {
         match self.call.number {
-            libc::SYS_select | libc::SYS_pselect6 => {
+            numbers::SELECT | libc::SYS_pselect6 => {
                 let words = usize::try_from(self.call.int(0)).unwrap_or(0).div_ceil(64);
                 for set in self.call.arguments[1..4].iter().filter(|set| **set != 0) {
                     let _ = memory.write(*set, &vec![0; words * 8]);
@@ -146,7 +148,7 @@ pub fn socket_timeout(process: i32, call: &Call) -> io::Result<Option<Nanos>> {
         | libc::SYS_sendto
         | libc::SYS_sendmsg
         | libc::SYS_sendmmsg
-        | libc::SYS_sendfile
+        | numbers::SENDFILE
         | libc::SYS_connect => TcpStream::write_timeout,
         _ => return Ok(None),
     };

@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
+use super::arch::numbers;
 use super::call::Call;
 use super::filter::WRITING;
 use super::procfs::{Descriptor, Memory};
@@ -37,13 +38,13 @@ fn resolve(process: i32, directory: i32, path: PathBuf) -> Option<PathBuf> {
 pub fn written_path(process: i32, call: &Call, memory: &Memory) -> Option<PathBuf> {
     let path_at = |index: usize| read_path(memory, call.arguments[index]);
     match call.number {
-        libc::SYS_open if call.int(1) & WRITING != 0 => {
+        numbers::OPEN if call.int(1) & WRITING != 0 => {
             resolve(process, libc::AT_FDCWD, path_at(0)?)
         }
         libc::SYS_openat if call.int(2) & WRITING != 0 => {
             resolve(process, call.int(0), path_at(1)?)
         }
-        libc::SYS_rename => resolve(process, libc::AT_FDCWD, path_at(1)?),
+        numbers::RENAME => resolve(process, libc::AT_FDCWD, path_at(1)?),
         libc::SYS_renameat | libc::SYS_renameat2 => resolve(process, call.int(2), path_at(3)?),
         _ => None,
     }
