@@ -30,6 +30,7 @@ jobs:
           - mutation crates
           - book
           - api
+          - macos
     steps:
       - uses: actions/checkout@v4
         with: { fetch-depth: 0 }
@@ -60,6 +61,15 @@ jobs:
       - if: matrix.part == 'book'
         uses: actions/upload-artifact@v4
         with: { name: book, path: target/book, retention-days: 7 }
+  # The virtual machine is made of the packages of Debian 12.
+  arm:
+    runs-on: ubuntu-latest
+    container: rust:1.95-bookworm
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install 1.95 --profile minimal
+      - run: scripts/nightly arm
   # Only a workflow can run an action.
   action:
     runs-on: ubuntu-latest
