@@ -70,6 +70,25 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup toolchain install 1.95 --profile minimal
       - run: scripts/nightly arm
+  # So are the images. The container is privileged so that it can allow user namespaces.
+  images:
+    runs-on: ubuntu-latest
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --volume /tmp
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install 1.95 --profile minimal
+      - uses: actions/setup-go@v5
+        with: { go-version: stable, cache: false }
+      - run: echo 0 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          environment-name: compose
+          create-args: -c conda-forge docker-compose
+      - run: cp "$MAMBA_ROOT_PREFIX/envs/compose/bin/docker-compose" /usr/local/bin
+      - run: scripts/nightly images
   # Only a workflow can run an action.
   action:
     runs-on: ubuntu-latest

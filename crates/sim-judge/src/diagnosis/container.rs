@@ -48,9 +48,8 @@ impl Diagnosis {
         timeline::insert(&mut self.timeline, fact);
         self.general_cause = Some(self.cause).filter(|general| *general != Cause::Unknown);
         self.fix = cause.general_fix().into();
-        if cause == Cause::SignalNotForwarded && self.general_cause.is_some() {
-            self.fix +=
-                &format!("; a crash can have the same result, because {}", self.explanation);
+        if let Some(general) = self.general_cause.filter(|_| cause == Cause::SignalNotForwarded) {
+            self.fix += &format!("; a crash can still do this, because {}", general.text());
         }
         self.cause = cause;
         self.explanation = cause.text().into();
