@@ -18,6 +18,7 @@ pub struct Container {
     /// These are its only IDs. Every file appears to belong to them.
     pub user: u32,
     pub group: u32,
+    pub host_name: String,
     pub working_directory: PathBuf,
     /// They are applied in this order.
     pub mounts: Vec<Mount>,
@@ -56,7 +57,7 @@ impl Step {
     #[must_use]
     pub const fn action(self) -> &'static str {
         match self {
-            Step::Namespaces => "create a PID namespace",
+            Step::Namespaces => "create its namespaces",
             Step::Overlay => "mount a writable layer",
             Step::Proc => "mount /proc",
             Step::SystemFiles => "create /dev, /sys and /etc",

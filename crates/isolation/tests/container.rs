@@ -71,13 +71,14 @@ fn run(clock: &Clock, container: &Container, words: &[&str]) -> Finished {
 #[test]
 fn only_a_volume_outlasts_a_restart() {
     let Some(directory) = prepare("restart") else { return };
-    let script = "echo $$ $(id -u) $(pwd) $(cat /file /var/data/log); \
+    let script = "echo $$ $(id -u) $(uname -n) $(pwd) $(cat /file /var/data/log); \
                   echo changed >/file; echo kept >/var/data/log; exit 3";
     let clocks = [Clock::real(), Clock::simulated().unwrap_or_default()];
-    let expected = ["1 1001 /app original\n", "1 1001 /app original kept\n"];
+    let expected = ["1 1001 a /app original\n", "1 1001 a /app original kept\n"];
     for (start, (clock, expected)) in clocks.iter().zip(expected).enumerate() {
         let mut container = container(&directory, &start.to_string());
         container.user = 1001;
+        container.host_name = "a".into();
         container.working_directory = "/app".into();
         let finished = run(clock, &container, &["/bin/sh", "-c", script]);
         assert_eq!(finished.output, expected);

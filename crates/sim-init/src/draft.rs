@@ -90,6 +90,10 @@ impl Table {
         &mut self.lines[index]
     }
 
+    pub fn has(&self, key: &str) -> bool {
+        self.lines.iter().any(|line| line.key == key)
+    }
+
     /// Sets a key that takes one value or a list. An empty list is not written.
     pub fn set_list(&mut self, key: &str, values: &[String]) -> &mut Line {
         self.set(

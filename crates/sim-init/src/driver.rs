@@ -44,10 +44,7 @@ impl Scratch {
     fn new() -> Result<Scratch, Error> {
         let stem = std::env::temp_dir().join(format!("seedlog-init-{}", std::process::id()));
         let path = PathBuf::from(unused_path(&stem.display().to_string(), "draft"));
-        let mut builder = fs::DirBuilder::new();
-        #[cfg(unix)]
-        std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-        builder.create(&path).map_err(|error| write_error(&path, error))?;
+        create_private_directory(&path)?;
         Ok(Scratch(path))
     }
 }
@@ -68,7 +65,16 @@ fn unused_path(stem: &str, name: &str) -> String {
     paths.find(|path| fs::symlink_metadata(path).is_err()).unwrap_or_default()
 }
 
+fn create_private_directory(path: &Path) -> Result<(), Error> {
+    let mut builder = fs::DirBuilder::new();
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder.create(path).map_err(|error| write_error(path, error))
+}
+
 fn create(path: &Path, text: &str) -> Result<(), Error> {
+    let missing = path.parent().filter(|parent| *parent != Path::new("") && !parent.exists());
+    missing.map_or(Ok(()), create_private_directory)?;
     let written = File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
     written.map_err(|error| write_error(path, error))
 }

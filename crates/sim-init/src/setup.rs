@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use seedlog_sim_test::{ConnectionAttempt, ConnectionOutcome, FirstRun, ServerKind};
 
-use crate::compose::Project;
+use crate::compose::{Project, Values};
 use crate::draft::{Draft, Table};
 use crate::hints::environment;
 use crate::hints::migrations::{self, Dialect, Script};
@@ -388,7 +388,11 @@ impl<'a> Setup<'a> {
                 .set_list("env-file", &Vec::from_iter(files))
                 .comment("Git ignores this file, so its values are not copied.");
         }
-        self.context.project.iter().for_each(|project| project.write(draft));
+        if let Some(project) = self.context.project {
+            let mut values = Values::new(self.context.repository);
+            project.write(draft, &mut values);
+            values.write(draft, &path_for("private"), &self.context.options.env_file);
+        }
         for (name, value) in &self.variables {
             draft.table(ENV).set(name, value.as_str());
         }

@@ -18,7 +18,7 @@ use crate::secrets;
 use crate::setup::Context;
 
 /// Each file starts with a line such as `== main.go`.
-fn repository(text: &str) -> Repository {
+pub fn repository(text: &str) -> Repository {
     let text = format!("\n{text}");
     let parts = text.split("\n== ").skip(1).filter_map(|part| part.split_once('\n'));
     let files = parts.map(|(path, text)| File::new(path.into(), text, 0)).collect();

@@ -145,6 +145,8 @@ pub struct Observations {
 pub struct StoppedContainer {
     /// The program of PID 1, if it had children when it got the stop signal.
     pub parent: Option<String>,
+    /// The shell that had started the application, if it had no handler for that signal.
+    pub shell: Option<String>,
     /// The files in its writable layer that may have state. Those with tokens are first.
     pub discarded_files: Vec<String>,
 }

@@ -81,7 +81,8 @@ fn contain(
 ) -> io::Result<Contained> {
     let (process_sender, process) = UnixStream::pair()?;
     let (failure_sender, failure) = UnixStream::pair()?;
-    let mut root = Root::prepare(container, names.hosts_file(), process_sender, failure_sender)?;
+    let hosts = names.hosts_file_for(&container.host_name);
+    let mut root = Root::prepare(container, hosts, process_sender, failure_sender)?;
     let filter = if container.user == 0 { Filter::for_root() } else { Filter::new() };
     sys::before_exec(command, move || {
         sys::send_descriptor(&socket, &namespaces.confine(&filter)?)?;

@@ -36,7 +36,11 @@ impl Names {
     }
 
     pub fn hosts_file(&self) -> String {
-        let Names { own_address, host_name, .. } = self;
+        self.hosts_file_for(&self.host_name)
+    }
+
+    pub fn hosts_file_for(&self, host_name: &str) -> String {
+        let own_address = self.own_address;
         format!("127.0.0.1 localhost\n::1 localhost ip6-localhost\n{own_address} {host_name}\n")
     }
 

@@ -21,7 +21,7 @@ use crate::{Container, Mount, Step};
 /// With `volatile`, the end of a container does not wait for the disk.
 const OVERLAY_OPTIONS: &CStr = c"lowerdir=lower,upperdir=upper,workdir=work,userxattr,volatile";
 /// The writable layer has them as directories, which hide a link of the image.
-const SYSTEM_DIRECTORIES: [&str; 3] = ["proc", "dev", "sys"];
+const SYSTEM_DIRECTORIES: [&str; 3] = ["proc", "dev/shm", "sys"];
 const SHARED: [&str; 7] =
     ["/sys", "/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom", "/dev/tty"];
 const DESCRIPTOR_LINKS: [[&str; 2]; 4] = [
@@ -83,6 +83,7 @@ pub struct Root {
     scratch: PathBuf,
     bindings: Vec<Binding>,
     working_directories: Vec<PathBuf>,
+    host_name: String,
     hosts: String,
     user_map: String,
     group_map: String,
@@ -108,11 +109,15 @@ impl Root {
         symlink(image, scratch.join("lower"))?;
         symlink(writable_layer, scratch.join("upper"))?;
         let shared = SHARED.iter().filter(|path| Path::new(path).exists());
-        let mounts = shared.map(|path| Mount::new(path, path)).chain(container.mounts.clone());
+        let mounts = shared.map(|path| Mount::new(path, path));
+        // Its files are then among those of the writable layer.
+        let memory = Mount::new(writable_layer.join("dev/shm"), "/dev/shm");
+        let mounts = mounts.chain([memory]).chain(container.mounts.clone());
         Ok(Root {
             scratch: scratch.clone(),
             bindings: mounts.map(|mount| Binding::new(&mount)).collect::<io::Result<_>>()?,
             working_directories: with_parents(&Path::new("/").join(&container.working_directory)),
+            host_name: container.host_name.clone(),
             hosts,
             user_map: format!("{user} {} 1", sys::user_id()),
             group_map: format!("{group} {} 1", sys::group_id()),
@@ -131,7 +136,10 @@ impl Root {
 
     fn run(&mut self, step: Step) -> io::Result<()> {
         match step {
-            Step::Namespaces => sys::continue_as_init(&self.process),
+            Step::Namespaces => {
+                sys::set_private_host_name(&self.host_name)?;
+                sys::continue_as_init(&self.process)
+            }
             Step::Overlay => self.mount_overlay(),
             Step::Proc => {
                 let flags = libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC;
@@ -170,12 +178,15 @@ impl Root {
         env::set_current_dir("root")?;
         sys::make_current_directory_root()?;
         sys::mount(c"tmpfs", c"/dev", libc::MS_NOSUID)?;
-        fs::create_dir("/dev/shm")?;
         for [target, link] in DESCRIPTOR_LINKS {
             symlink(target, link)?;
         }
         let _ = fs::create_dir("/etc");
-        for [path, text] in [["/etc/hosts", &self.hosts], ["/etc/resolv.conf", RESOLV_CONF]] {
+        for [path, text] in [
+            ["/etc/hostname", &self.host_name],
+            ["/etc/hosts", &self.hosts],
+            ["/etc/resolv.conf", RESOLV_CONF],
+        ] {
             let _ = fs::remove_file(path);
             fs::write(path, text)?;
         }

@@ -145,6 +145,13 @@ pub fn attach_tree(tree: &OwnedFd, target: &CStr) -> io::Result<()> {
     .map(drop)
 }
 
+/// Gives the calling process a host name of its own.
+pub fn set_private_host_name(name: &str) -> io::Result<()> {
+    unshare(libc::CLONE_NEWUTS)?;
+    // SAFETY: The call reads this many bytes.
+    check(unsafe { libc::sethostname(name.as_ptr().cast(), name.len()) }).map(drop)
+}
+
 /// The old root is then out of reach.
 pub fn make_current_directory_root() -> io::Result<()> {
     // SAFETY: The call reads terminated strings.

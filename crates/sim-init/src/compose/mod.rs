@@ -1,11 +1,13 @@
 //! Turns services of a Compose project into the processes, the setup and the servers of a test.
 //!
-//! Compose itself reads the files, and prints the `model`. The `infrastructure` is replaced.
+//! Compose itself reads the files, and prints the `model`. The `infrastructure` is replaced, and
+//! some `values` must stay out of the test file.
 
 mod infrastructure;
 mod model;
 #[cfg(test)]
 mod tests;
+mod values;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -13,8 +15,8 @@ use std::path::Path;
 use self::infrastructure::Role;
 use self::model::Volume;
 pub use self::model::{ComposeError, Model};
+pub use self::values::Values;
 use crate::draft::{Draft, Table};
-use crate::secrets::public_value;
 use crate::setup::HOSTS;
 use crate::text::regex;
 
@@ -44,14 +46,9 @@ fn process_name(service: &str) -> String {
     }
 }
 
-/// Compose doubles each `$` in what it prints.
-fn unescaped(text: &str) -> String {
-    text.replace("$$", "$")
-}
-
 /// The test splits a list of one word again.
-fn command_words(words: &[String]) -> Vec<String> {
-    let words = Vec::from_iter(words.iter().map(|word| public_value("", &unescaped(word))));
+fn command_words(words: &[String], values: &mut Values<'_>) -> Vec<String> {
+    let words = Vec::from_iter(words.iter().map(|word| values.text_for("", word)));
     match &words[..] {
         [only] if !regex!(r"^[\w./-]+$").is_match(only) => {
             vec![format!("'{}'", only.replace('\'', r"'\''"))]
@@ -144,7 +141,7 @@ impl Project {
     }
 
     /// Returns the value of `volume` for a mount, if the test can have it.
-    fn volume(&self, Volume { kind, source, target }: &Volume) -> Option<String> {
+    fn volume(&self, Volume { kind, source, target, .. }: &Volume) -> Option<String> {
         let path = Path::new(source);
         match kind.as_str() {
             "volume" if source.is_empty() => Some(target.clone()),
@@ -161,7 +158,7 @@ impl Project {
         }
     }
 
-    fn write_service(&self, draft: &mut Draft, name: &str, key: &str) {
+    fn write_service(&self, draft: &mut Draft, name: &str, key: &str, values: &mut Values<'_>) {
         let service = &self.model.services[name];
         let mut table = Table::new(&format!("[[test.{key}]]"));
         table.set("name", process_name(name));
@@ -170,11 +167,13 @@ impl Project {
         if service.other.contains_key("build") {
             image.comment(format!("After a change, run `docker compose build {name}`."));
         }
-        match service.entrypoint.as_deref().map(command_words) {
+        match service.entrypoint.as_deref().map(|words| command_words(words, values)) {
             Some(words) if words.is_empty() => table.set("entrypoint", ""),
             words => table.set_list("entrypoint", &words.unwrap_or_default()),
         };
-        table.set_list("command", &command_words(service.command.as_deref().unwrap_or_default()));
+        let command = service.command.as_deref().unwrap_or_default();
+        table.set_list("command", &command_words(command, values));
+        table.set_list("hostname", service.hostname.as_slice());
         table.set_list("user", service.user.as_slice());
         table.set_list("workdir", service.working_dir.as_slice());
         table.set_list("stop-signal", service.stop_signal.as_slice());
@@ -189,9 +188,9 @@ impl Project {
         draft.tables.push(table);
         let mut variables = Table::new(&format!("[test.{key}.env]"));
         for (name, value) in &service.environment {
-            value
-                .iter()
-                .for_each(|value| _ = variables.set(name, public_value(name, &unescaped(value))));
+            if let Some(value) = value {
+                variables.set(name, values.text_for(name, value));
+            }
         }
         if !service.environment.is_empty() {
             draft.tables.push(variables);
@@ -205,10 +204,12 @@ impl Project {
             let volumes = service.volumes.iter();
             if self.running().any(|running| running == name) {
                 let keys =
-                    service.other.keys().filter(|key| !HARMLESS_KEYS.contains(&key.as_str()));
+                    service.other_keys().filter(|key| !HARMLESS_KEYS.contains(&key.as_str()));
+                let read_only = volumes.clone().filter(|volume| volume.read_only);
+                let read_only = read_only.map(|volume| format!("`ro` for {}", volume.target));
                 let mounts = volumes.filter(|volume| self.volume(volume).is_none());
                 let mounts = mounts.map(|volume| format!("the mount at {}", volume.target));
-                let parts = Vec::from_iter(keys.cloned().chain(mounts)).join(", ");
+                let parts = Vec::from_iter(keys.chain(mounts).chain(read_only)).join(", ");
                 all.extend((!parts.is_empty()).then(|| format!("of the service {name}: {parts}")));
             } else if let Some(role) = self.role_of(name) {
                 let key = role.key();
@@ -229,10 +230,10 @@ impl Project {
         all
     }
 
-    pub fn write(&self, draft: &mut Draft) {
+    pub fn write(&self, draft: &mut Draft, values: &mut Values<'_>) {
         draft.notes.extend(self.omissions().into_iter().map(|text| format!("Left out: {text}.")));
-        self.jobs.iter().for_each(|name| self.write_service(draft, name, "setup"));
-        self.chosen.iter().for_each(|name| self.write_service(draft, name, "process"));
+        self.jobs.iter().for_each(|name| self.write_service(draft, name, "setup", values));
+        self.chosen.iter().for_each(|name| self.write_service(draft, name, "process", values));
         for (name, service) in &self.model.services {
             let own = self.chosen.contains(name).then(|| process_name(name));
             let Some(server) = own.or(self.role_of(name).map(|role| role.key().into())) else {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::{Command, Stdio};
 
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::text::inert;
 
@@ -49,7 +49,7 @@ pub struct Service {
     pub volumes: Vec<Volume>,
     pub depends_on: BTreeMap<String, Dependency>,
     container_name: Option<String>,
-    hostname: Option<String>,
+    pub hostname: Option<String>,
     networks: BTreeMap<String, Option<Attachment>>,
     scale: Option<u32>,
     #[serde(flatten)]
@@ -63,6 +63,7 @@ pub struct Volume {
     pub kind: String,
     pub source: String,
     pub target: String,
+    pub read_only: bool,
 }
 
 #[derive(Clone, Default, Deserialize)]
@@ -89,6 +90,14 @@ impl Service {
     pub fn texts(&self) -> impl Iterator<Item = &String> {
         let words = self.entrypoint.iter().chain(&self.command).flatten();
         words.chain(self.environment.values().flatten())
+    }
+
+    /// Returns the keys that no field has.
+    pub fn other_keys(&self) -> impl Iterator<Item = String> {
+        let deploy = self.other.get("deploy").and_then(Value::as_object).into_iter().flatten();
+        let deploy = deploy.filter(|(key, value)| *key != "replicas" && **value != json!({}));
+        let others = self.other.keys().filter(|key| *key != "deploy").cloned();
+        others.chain(deploy.map(|(key, _)| format!("deploy.{key}")))
     }
 
     pub fn replicas(&self) -> Option<u32> {

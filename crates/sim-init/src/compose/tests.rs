@@ -2,8 +2,9 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::{ComposeError, Project};
+use super::{ComposeError, Project, Values};
 use crate::draft::Draft;
+use crate::tests::repository;
 
 fn project(chosen: &str) -> Result<Project, ComposeError> {
     let completed = json!({"condition": "service_completed_successfully"});
@@ -11,7 +12,7 @@ fn project(chosen: &str) -> Result<Project, ComposeError> {
         "billing": {
             "build": {"context": "."},
             "command": ["sh", "-c", "echo $$HOME"],
-            "environment": {"URL": "postgres://app:Zq81hunter@db/shop", "UNSET": null},
+            "environment": {"URL": "postgres://app:Zq81hunter@db/shop", "UNSET": null, "PLAN": "from .env"},
             "depends_on": {"seed": completed, "search": {"condition": "service_started"}},
             "volumes": [
                 {"type": "volume", "source": "data", "target": "/data"},
@@ -34,9 +35,14 @@ fn a_service_gets_its_jobs_and_the_servers_that_it_uses() {
     let project = project("billing").unwrap();
     assert_eq!(Vec::from_iter(project.stores()), ["postgres"]);
     let mut draft = Draft::default();
-    project.write(&mut draft);
+    let repository = repository("== compose.yaml\nsh -c echo HOME postgres app db shop");
+    let mut values = Values::new(&repository);
+    project.write(&mut draft, &mut values);
+    values.write(&mut draft, "private", &[]);
+    assert_eq!(draft.files["private/compose.env"], "COMPOSE_VALUE_1='from .env'\n");
     let file: toml::Table = draft.text(&str::to_owned).parse().unwrap();
     let expected = json!({
+        "env-file": "private/compose.env",
         "setup": [
             {"name": "migrate", "image": "tool", "entrypoint": ""},
             {"name": "seed", "image": "postgres:17"},
@@ -46,7 +52,7 @@ fn a_service_gets_its_jobs_and_the_servers_that_it_uses() {
             "image": "shop-billing",
             "command": ["sh", "-c", "echo $HOME"],
             "volume": "data:/data",
-            "env": {"URL": "postgres://app:test@db/shop"},
+            "env": {"URL": "postgres://app:test@db/shop", "PLAN": "{env:COMPOSE_VALUE_1}"},
         }],
         "hosts": {"billing": "billing", "broker": "kafka", "events": "kafka", "db": "postgres"},
     });

@@ -45,7 +45,10 @@ fn write_origins<'a>(draft: &'a mut Draft, feeds: &[&Feed], options: &Options) -
 
 /// Adds the user's own options, which take precedence.
 fn write_options(draft: &mut Draft, options: &Options) {
-    for (key, value) in options.keys() {
+    let mut keys = options.keys();
+    // With Compose, the line of a draft has the given files too.
+    keys.retain(|key, _| key != "env-file" || options.compose.is_empty() || !draft.test.has(key));
+    for (key, value) in keys {
         draft.test.set(&key, value);
     }
     for (name, value) in options.env.iter().filter_map(|given| given.split_once('=')) {

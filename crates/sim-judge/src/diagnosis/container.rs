@@ -8,16 +8,24 @@ use crate::history::{Event, EventKind};
 use crate::trial::Finished;
 
 const MAX_FILES: usize = 3;
+const ENDED_SHELL: &str =
+    "the stop signal ends a shell, so the application in it is killed without its shutdown";
 
 fn describe(cause: Cause, trial: &Finished, event: &Event) -> Option<String> {
     let instance = &event.instance;
     let container = trial.observations.containers.get(instance.name())?;
-    if cause == Cause::SignalNotForwarded {
+    if cause == Cause::SignalNotForwarded && matches!(event.kind, EventKind::Exited(_)) {
+        let shell = container.shell.as_ref()?;
+        return Some(format!(
+            "the stop signal had ended `{shell}`, and with it the container of {instance}; with \
+             that signal only for the children of `{shell}`, the reruns passed"
+        ));
+    } else if cause == Cause::SignalNotForwarded {
         let parent = container.parent.as_ref()?;
         return (event.kind == EventKind::ShutdownTimedOut).then(|| {
             format!(
                 "only `{parent}`, PID 1 of {instance}, had got the stop signal; with that signal \
-                 for its children too, the reruns passed"
+                 for its children, the reruns passed"
             )
         });
     }
@@ -52,7 +60,10 @@ impl Diagnosis {
             self.fix += &format!("; a crash can still do this, because {}", general.text());
         }
         self.cause = cause;
-        self.explanation = cause.text().into();
+        let mut events = trial.history.events.iter();
+        let has_timed_out = events.any(|event| event.kind == EventKind::ShutdownTimedOut);
+        let is_ended_shell = cause == Cause::SignalNotForwarded && !has_timed_out;
+        self.explanation = if is_ended_shell { ENDED_SHELL } else { cause.text() }.into();
         self.culprit = None;
     }
 

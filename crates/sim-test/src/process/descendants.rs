@@ -167,6 +167,7 @@ fn number_of(entry: &DirEntry) -> Option<i32> {
 /// A process that has not exited.
 pub struct Process {
     pub id: Pid,
+    pub parent: Pid,
     pub group: Pid,
     cpu_time: Duration,
 }
@@ -188,7 +189,8 @@ impl Process {
         }
         let ticks = field(14)?.parse::<u64>().ok()? + field(15)?.parse::<u64>().ok()?;
         let cpu_time = Duration::from_millis(ticks * TICK_MILLIS);
-        Some(Process { id, group: Pid::from_raw(group.parse().ok()?), cpu_time })
+        let parent = Pid::from_raw(field(4)?.parse().ok()?);
+        Some(Process { id, parent, group: Pid::from_raw(group.parse().ok()?), cpu_time })
     }
 
     /// Adds the time that each thread has run or waited for a CPU. If the kernel does not record

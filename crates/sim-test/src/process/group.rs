@@ -100,6 +100,11 @@ impl<'a> Group<'a> {
         self.capture = Some(Capture { reader, limit });
     }
 
+    /// Returns the first process while it runs.
+    pub(super) fn first_process(&self) -> Option<Process> {
+        Process::read(self.id()).filter(|_| !self.is_reaped)
+    }
+
     fn id(&self) -> Pid {
         Pid::from_raw(self.child.id().cast_signed())
     }
@@ -132,20 +137,6 @@ impl<'a> Group<'a> {
             }
         }
         is_group_signaled || !signaled.is_empty()
-    }
-
-    /// Sends a signal to PID 1 of a container, which the kernel protects from one without a handler.
-    /// Behind an init program, it would not be PID 1. Returns whether it still ran.
-    pub fn signal_init(&self, signal: Signal, has_init: bool) -> bool {
-        Process::read(self.id()).filter(|_| !self.is_reaped).is_some_and(|process| {
-            let is_fatal = has_init && !process.survives(signal);
-            kill(process.id, if is_fatal { Signal::SIGKILL } else { signal }).is_ok()
-        })
-    }
-
-    /// Returns the program of the first process, if there are others.
-    pub fn parent_program(&self) -> Option<String> {
-        Process::read(self.id()).filter(|_| self.processes().len() > 1)?.program()
     }
 
     /// Returns the status of the first process once it has exited.

@@ -14,6 +14,7 @@ pub mod port;
 pub mod shell;
 mod socket_thread;
 mod sockets;
+mod stop_signal;
 #[cfg(test)]
 mod tests;
 mod user_postgres;
@@ -212,7 +213,8 @@ impl Workspace {
         }
         let mut command = Command::new(&words[0]);
         if let Some(image) = image {
-            command.env_clear().envs(&image.deployment.variables);
+            command.env_clear().env("HOSTNAME", &image.container.host_name);
+            command.envs(&image.deployment.variables);
         }
         command.args(&words[1..]).current_dir(launch.directory).process_group(0);
         command.stdin(Stdio::null()).env("PYTHONUNBUFFERED", "1");

@@ -55,7 +55,7 @@ use monitor::Monitor;
 pub use monitor::Times;
 pub use results::{BaselineSource, Finding, Reruns, Results, Topics, Undecided};
 use scheduler::Jobs;
-pub use scope::{SkippableNames, Skipped, skippable_names};
+pub use scope::{SkippableNames, Skipped, cause_hint, skippable_names};
 
 /// Without `--budget`, how long a test may take for its essential faults.
 const MAX_ESSENTIAL_TIME: Duration = Duration::from_secs(20 * 60);
@@ -260,6 +260,10 @@ fn with_context<T>(
     if test.options.has_images() {
         seedlog_isolation::Network::check_containers(&workspace.directory.join("check"))?;
         test.deployments = test.load_images(console.progress, &console.is_interrupted)?.into();
+        test.add_file_secrets();
+        for note in test.deployments.values().filter_map(crate::spec::Deployment::describe_signal) {
+            (console.line)(&note);
+        }
     }
     let test = &test;
     // The inputs may need what the setup command creates.

@@ -51,6 +51,15 @@ pub fn skippable_names() -> SkippableNames {
     }
 }
 
+/// Says what to write instead of an unknown name.
+pub fn cause_hint(name: &str, known: &[&str]) -> String {
+    if Cause::OF_CONTAINERS.iter().any(|cause| cause.id() == name) {
+        return "a single trial cannot show it, so use the cause in the report's accept entry"
+            .into();
+    }
+    suggestion(name, known)
+}
+
 fn known_causes() -> Vec<Cause> {
     let groups = [
         Cause::OF_APPLICATIONS,
@@ -82,7 +91,7 @@ impl Skipped {
                 let mut known: Vec<&str> = actions.iter().map(|action| action.name()).collect();
                 known.extend(causes.iter().map(|cause| cause.id()));
                 known.extend([Kind::Stuck.key(), LONG_FAULTS]);
-                let hint = suggestion(name, &known);
+                let hint = cause_hint(name, &known);
                 return Err(InvalidSkip::Unknown { name: name.clone(), hint });
             }
         }

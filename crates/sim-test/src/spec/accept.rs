@@ -10,7 +10,7 @@ use super::one_or_many;
 use crate::code::Place;
 use crate::diagnosis::{AffectedInput, Cause, Diagnosis};
 use crate::fault::{Action, Class, Fault, main_fault};
-use crate::search::skippable_names;
+use crate::search::{cause_hint, skippable_names};
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -73,7 +73,7 @@ impl Accepted {
         let mut faults = Vec::from_iter(Action::VARIANTS.iter().map(|action| action.name()));
         faults.extend(Class::VARIANTS.iter().map(|class| class.name()));
         if let Some(name) = self.cause.iter().find(|name| !causes.contains(&name.as_str())) {
-            Err(InvalidEntry::Cause { name: name.clone(), hint: suggestion(name, &causes) })
+            Err(InvalidEntry::Cause { name: name.clone(), hint: cause_hint(name, &causes) })
         } else if self.cause.is_empty() {
             Err(InvalidEntry::NoCause)
         } else if let Some(name) = self.fault.iter().find(|name| !faults.contains(&name.as_str())) {

@@ -119,7 +119,10 @@ pub fn find_secrets(
             if command.is_environment && in_files.contains_key(name) {
                 continue;
             }
-            let Ok(value) = std::env::var(name) else {
+            let Some(value) = std::env::var(name)
+                .ok()
+                .or(in_files.get(name).cloned().filter(|_| options.has_images()))
+            else {
                 return Err(SpecError::UnsetSecret { option: command.label, name: name.into() });
             };
             // In a record, the name of the field decides.
@@ -198,9 +201,9 @@ impl Test {
         Ok(())
     }
 
-    /// Adds the secrets of `--template` and of `.env` files. A user name there is often also that
-    /// of the application.
-    pub(super) fn add_file_secrets(&mut self) {
+    /// Adds the secrets of `--template`, of images and of `.env` files. A user name there is often
+    /// also that of the application.
+    pub(crate) fn add_file_secrets(&mut self) {
         let processes = self.processes.iter().map(|process| &*process.name);
         let topics = self.inputs.iter().map(|topic| &topic.name).chain(&self.outputs);
         let names = processes.chain(topics.map(|topic| &**topic));
@@ -219,7 +222,8 @@ impl Test {
         let files = dotenv::nearby(
             programs.chain([self.application_directory.clone(), self.directory.clone()]),
         );
-        for variables in files.iter().chain([&self.all_file_variables]) {
+        let of_images = self.deployments.values().map(|deployment| &deployment.variables);
+        for variables in files.iter().chain([&self.all_file_variables]).chain(of_images) {
             let mut found = secrets::in_variables(variables);
             self.secrets.add_logins(&found);
             found.retain(|secret| !public.contains(secret));

@@ -1,6 +1,7 @@
 //! The options that run a process or a setup job in an image.
 
 use std::collections::BTreeMap;
+use std::fmt::{self, Display, Formatter};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -13,8 +14,8 @@ use super::{SearchOptions, Test, one_or_many};
 
 const HEADING: &str = "Images";
 /// The keys of [`ContainerOptions`].
-pub const CONTAINER_KEYS: [&str; 7] =
-    ["image", "entrypoint", "user", "workdir", "volume", "stop-signal", "init"];
+pub const CONTAINER_KEYS: [&str; 8] =
+    ["image", "entrypoint", "user", "workdir", "hostname", "volume", "stop-signal", "init"];
 
 /// They have the names and the meanings of the options of `docker run`.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -38,6 +39,10 @@ pub struct ContainerOptions {
     #[arg(long, value_name = "PATH", help_heading = HEADING)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub workdir: Option<String>,
+    /// The host name, such as `billing-{instance}` for a StatefulSet [default: new at each start].
+    #[arg(long, value_name = "TEMPLATE", help_heading = HEADING)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hostname: Option<String>,
     /// A directory that outlasts a restart: `/data` for each instance, `NAME:/data` for all, or
     /// `./config:/etc/app` for a copy of your files. Can be repeated.
     #[arg(long, value_name = "[SOURCE:]PATH", help_heading = HEADING)]
@@ -68,7 +73,7 @@ pub struct SetupJob {
 
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidContainer {
-    #[error("{0}: entrypoint, user, workdir, volume, stop-signal and init need an image")]
+    #[error("{0}: entrypoint, user, workdir, hostname, volume, stop-signal and init need an image")]
     NoImage(String),
     #[error("setup {0:?}: a table needs an image, and a name that no process or other job has")]
     Job(String),
@@ -97,6 +102,17 @@ pub enum VolumeSource {
 pub struct Volume {
     pub source: VolumeSource,
     pub target: PathBuf,
+}
+
+impl Display for Volume {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match &self.source {
+            VolumeSource::Anonymous => {}
+            VolumeSource::Named(name) => write!(f, "{name}:")?,
+            VolumeSource::Files(path) => write!(f, "{}:", path.display())?,
+        }
+        write!(f, "{}", self.target.display())
+    }
 }
 
 impl Volume {
@@ -137,6 +153,7 @@ impl ContainerOptions {
             entrypoint: self.entrypoint.or(defaults.entrypoint),
             user: self.user.or(defaults.user),
             workdir: self.workdir.or(defaults.workdir),
+            hostname: self.hostname.or(defaults.hostname),
             volume: [defaults.volume, self.volume].concat(),
             stop_signal: self.stop_signal.or(defaults.stop_signal),
             init: self.init || defaults.init,

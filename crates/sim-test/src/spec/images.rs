@@ -15,6 +15,7 @@ pub struct Deployment {
     pub name: String,
     pub image: Image,
     pub user: User,
+    pub host_name: Option<String>,
     pub working_directory: PathBuf,
     /// A volume comes after those that contain it.
     pub volumes: Vec<Volume>,
@@ -22,8 +23,8 @@ pub struct Deployment {
     pub has_init: bool,
     /// The variables of the image and of `--env-file`.
     pub variables: BTreeMap<String, String>,
-    entrypoint: Vec<String>,
-    default_command: Vec<String>,
+    /// It replaces that of the image.
+    entrypoint: Option<Vec<String>>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -67,10 +68,12 @@ impl Deployment {
         let mut variables = BTreeMap::from([("HOME".to_owned(), user.home.clone())]);
         variables.extend(image.variables.clone());
         variables.extend(test.all_file_variables.clone());
-        let given = options.entrypoint.as_ref().map(|words| split(name, &words.0)).transpose()?;
+        let entrypoint =
+            options.entrypoint.as_ref().map(|words| split(name, &words.0)).transpose()?;
         Ok(Deployment {
             name: name.into(),
             user,
+            host_name: options.hostname.clone(),
             working_directory: image
                 .working_directory
                 .join(options.workdir.as_deref().unwrap_or("")),
@@ -78,9 +81,15 @@ impl Deployment {
             stop_signal: signal.map_or(Ok(Signal::SIGTERM), |text| parse_signal(text))?,
             has_init: options.init,
             variables,
-            default_command: if given.is_some() { Vec::new() } else { image.command.clone() },
-            entrypoint: given.unwrap_or_else(|| image.entrypoint.clone()),
+            entrypoint,
             image,
+        })
+    }
+
+    pub fn describe_signal(&self) -> Option<String> {
+        let Deployment { name, stop_signal, .. } = self;
+        (*stop_signal != Signal::SIGTERM).then(|| {
+            format!("note: {name} gets its stop signal {stop_signal} where the report says SIGTERM")
         })
     }
 
@@ -90,11 +99,19 @@ impl Deployment {
         command: &[String],
         fill: impl Fn(&str) -> String,
     ) -> Result<Vec<String>, InvalidContainer> {
-        let mut words = self.entrypoint.clone();
-        if command.is_empty() {
-            words.extend_from_slice(&self.default_command);
+        let mut words = match &self.entrypoint {
+            Some(given) => given.iter().map(|word| fill(word)).collect(),
+            None if command.is_empty() => {
+                [&self.image.entrypoint[..], &self.image.command].concat()
+            }
+            None => self.image.entrypoint.clone(),
+        };
+        let mut given = split(&self.name, command)?;
+        // After `sh -c`, one string is a script.
+        if given.len() > 1 && words.last().is_some_and(|last| last == "-c") {
+            given = command.to_vec();
         }
-        words.extend(split(&self.name, command)?.iter().map(|word| fill(word)));
+        words.extend(given.iter().map(|word| fill(word)));
         if words.is_empty() {
             Err(InvalidContainer::NoCommand(self.name.clone()))
         } else {

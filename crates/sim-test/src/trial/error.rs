@@ -69,8 +69,8 @@ pub enum Fatal {
     Directory { path: PathBuf, source: std::io::Error },
     #[error("{}: the command {reason}", option.trim_start_matches('-'))]
     Preparation { option: &'static str, reason: String },
-    #[error("volume {}: cannot copy its files: {source}", target.display())]
-    Volume { target: PathBuf, source: std::io::Error },
+    #[error("volume {volume}: cannot copy its files: {source}")]
+    Volume { volume: String, source: std::io::Error },
     #[error(
         "{owner}: its image switches from root to the user or group ID {id}, and a test has only \
          one user; start it as that user with --user, and if its entry point needs root, replace \

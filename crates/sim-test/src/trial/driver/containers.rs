@@ -23,7 +23,7 @@ use crate::trial::record::StoppedContainer;
 /// The directory in `{dir}` that has the volumes, so that files in them can be outputs.
 pub const VOLUMES: &str = "volumes";
 /// Every container gets these from the test.
-const SYSTEM_FILES: [&str; 2] = ["etc/hosts", "etc/resolv.conf"];
+const SYSTEM_FILES: [&str; 3] = ["etc/hostname", "etc/hosts", "etc/resolv.conf"];
 
 struct Started {
     /// The instance, or else the setup job.
@@ -80,6 +80,9 @@ impl<'a> Containers<'a> {
             VolumeSource::Named(name) => name.clone(),
             VolumeSource::Files(path) => {
                 let path = self.test.directory.join(path).canonicalize()?;
+                if original.as_ref().is_some_and(|covered| covered.is_dir() != path.is_dir()) {
+                    return Err(io::Error::other("one side is a file, and the other a directory"));
+                }
                 format!("copies/{}", flattened(original.insert(path)))
             }
         };
@@ -105,7 +108,7 @@ impl<'a> Containers<'a> {
         for volume in &deployment.volumes {
             let source = self.volume(deployment, volume, parameters);
             let source =
-                source.map_err(|source| Fatal::Volume { target: volume.target.clone(), source })?;
+                source.map_err(|source| Fatal::Volume { volume: volume.to_string(), source })?;
             mounts.push(Mount::new(source, &volume.target));
         }
         // The placeholders have paths in it.
@@ -142,6 +145,12 @@ impl<'a> Containers<'a> {
             }
             _ => container.scratch.join("layer"),
         };
+        container.host_name = match &deployment.host_name {
+            Some(given) => {
+                given.replace("{instance}", &parameters.instance.unwrap_or(0).to_string())
+            }
+            None => format!("{}-{}", name.replace('_', "-"), self.started.len() + 1),
+        };
         container.user = deployment.user.id;
         container.group = deployment.user.group;
         container.working_directory.clone_from(&deployment.working_directory);
@@ -167,11 +176,19 @@ impl<'a> Containers<'a> {
 
     /// Sends the stop signal as an engine does. Returns whether a process got it.
     pub fn stop(&mut self, instance: &Name, deployment: &Deployment, group: &Group<'_>) -> bool {
-        self.stopped.entry(instance.clone()).or_default().parent = group.parent_program();
-        if self.test.ruled_out == Some(Cause::SignalNotForwarded) {
-            return group.signal(deployment.stop_signal);
+        let signal = deployment.stop_signal;
+        let shell = group.shell_without_handler(signal);
+        let stopped = self.stopped.entry(instance.clone()).or_default();
+        stopped.parent = group.parent_program();
+        stopped.shell = shell.as_ref().map(|shell| shell.program.clone());
+        match shell {
+            _ if self.test.ruled_out != Some(Cause::SignalNotForwarded) => {
+                group.signal_init(signal, deployment.has_init)
+            }
+            // The container would end with the shell.
+            Some(shell) => shell.signal_children(signal),
+            None => group.signal(signal),
         }
-        group.signal_init(deployment.stop_signal, deployment.has_init)
     }
 
     /// Records the files that end with an instance.
