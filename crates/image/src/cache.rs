@@ -1,7 +1,7 @@
 //! Keeps unpacked layers and images by their digests.
 //!
-//! Everything is built in `partial`, and gets its name when it is complete and verified. One process
-//! at a time does so, and first removes what an interrupted one has left.
+//! Everything is built in `partial`, and gets its name when it is complete and verified. One
+//! process at a time does so, and first removes what an interrupted one has left.
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::os::unix::fs::DirBuilderExt as _;

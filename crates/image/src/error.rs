@@ -38,7 +38,7 @@ pub enum Error {
     Outside { number: usize, path: PathBuf },
     #[error("cannot unpack layer {number}: {source}")]
     Layer { number: usize, source: io::Error },
-    #[error("cannot write {}: {source}; set SEEDLOG_CACHE_DIR to another directory", path.display())]
+    #[error("cannot write {}: {source}; set SEEDLOG_CACHE_DIR", path.display())]
     Cache { path: PathBuf, source: io::Error },
     #[error("there is no directory for its layers; set SEEDLOG_CACHE_DIR")]
     NoCache,

@@ -1,8 +1,8 @@
 //! Reads container images, and unpacks them into a cache.
 //!
-//! An image comes from an `archive` or a layout, which an `engine` may have exported. Its `manifest`
-//! names the configuration and the layers, each with a `digest`. The `cache` has each unpacked
-//! `layer`, and the `tree` of files that all layers of an `image` add up to.
+//! An image comes from an `archive` or a layout, which an `engine` may have exported. Its
+//! `manifest` names the configuration and the layers, each with a `digest`. The `cache` has each
+//! unpacked `layer`, and the `tree` of files that all layers of an `image` add up to.
 //!
 //! This crate is internal. Use the `sim` command.
 #![expect(clippy::disallowed_methods, reason = "it runs real processes")]

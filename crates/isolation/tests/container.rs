@@ -36,7 +36,7 @@ struct Finished {
 fn prepare(name: &str) -> Option<PathBuf> {
     let directory = env::temp_dir().join(format!("seedlog-{name}-{}", std::process::id()));
     if let Err(error) = Network::check_containers(&directory.join("check")) {
-        writeln!(io::stderr(), "skipped on this system: {error}").unwrap();
+        _ = writeln!(io::stderr(), "skipped on this system: {error}");
         return None;
     }
     fs::create_dir(directory.join("image")).unwrap();

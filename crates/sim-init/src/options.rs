@@ -13,8 +13,8 @@ pub struct Options {
     #[arg(last = true, required_unless_present_any = ["image", "compose"])]
     #[serde(skip)]
     pub command: Vec<String>,
-    /// Test these services of the Compose project in this directory, or in COMPOSE_FILE. Their images
-    /// must be built or pulled.
+    /// Test these services of the Compose project in this directory, or in COMPOSE_FILE. Their
+    /// images must be built or pulled.
     #[arg(long, value_name = "SERVICE", num_args = 1.., value_delimiter = ',')]
     #[arg(conflicts_with_all = ["command", "image", "setup"])]
     #[serde(skip)]

@@ -12,7 +12,11 @@ fn project(chosen: &str) -> Result<Project, ComposeError> {
         "billing": {
             "build": {"context": "."},
             "command": ["sh", "-c", "echo $$HOME"],
-            "environment": {"URL": "postgres://app:Zq81hunter@db/shop", "UNSET": null, "PLAN": "from .env"},
+            "environment": {
+                "URL": "postgres://app:Zq81hunter@db/shop",
+                "UNSET": null,
+                "PLAN": "from .env",
+            },
             "depends_on": {"seed": completed, "search": {"condition": "service_started"}},
             "volumes": [
                 {"type": "volume", "source": "data", "target": "/data"},
