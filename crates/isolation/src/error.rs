@@ -37,7 +37,7 @@ pub enum Unavailable {
          `--security-opt systempaths=unconfined`"
     )]
     MaskedProc,
-    #[error("an image needs overlayfs in a user namespace: use Linux 5.11 or later")]
+    #[error("an image needs overlayfs: use Linux 5.11 or later, and run `sudo modprobe overlay`")]
     Overlay,
     #[error(
         "the file system of the temporary directory cannot hold a writable layer: set TMPDIR to a \

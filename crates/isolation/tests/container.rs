@@ -11,6 +11,8 @@ use std::{env, fs};
 use seedlog_clock::Clock;
 use seedlog_isolation::{Container, Destination, Mount, Network, Progress, Route, Router};
 
+const PYTHON: &str = "/usr/bin/python3";
+
 struct Closed;
 
 impl Router for Closed {
@@ -93,9 +95,9 @@ fn a_switch_from_root_to_another_user_is_reported() {
     let owner = container(&directory, "chown");
     assert!(run(&Clock::real(), &owner, &["chown", "7:7", "/file"]).status.success());
     assert_eq!(owner.other_id.get(), None);
-    if Path::new("/usr/bin/setpriv").exists() {
-        let switch = container(&directory, "setpriv");
-        let finished = run(&Clock::real(), &switch, &["setpriv", "--reuid", "7", "true"]);
+    if Path::new(PYTHON).exists() {
+        let switch = container(&directory, "switch");
+        let finished = run(&Clock::real(), &switch, &[PYTHON, "-c", "import os; os.setuid(7)"]);
         assert!(!finished.status.success());
         assert_eq!(switch.other_id.get(), Some(&7));
     }
