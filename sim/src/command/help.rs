@@ -27,7 +27,7 @@ struct Group {
 }
 
 const GROUPS: [Group; 6] = [
-    Group { task: "Test your application", commands: &["test", "init"] },
+    Group { task: "Test your application", commands: &["test", "init", "doctor"] },
     Group { task: "Check your configuration", commands: &["check"] },
     Group { task: "Simulate a cluster", commands: &["run", "new", "sweep", "merge", "script"] },
     Group {
