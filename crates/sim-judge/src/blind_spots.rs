@@ -67,7 +67,7 @@ pub fn unjudged_order(baseline: &Baseline, claims: &[Claim]) -> Option<String> {
 pub fn describe_container(starter: &str) -> String {
     format!(
         "the application uses {starter}, so kills and pauses may not reach it, and the test cannot \
-         hold; pass its image to --image"
+         hold; instead of starting a container, pass its image to --image"
     )
 }
 
