@@ -24,6 +24,7 @@ mod progress;
 mod remedy;
 mod report;
 mod results;
+pub(crate) mod rules;
 mod sarif;
 mod saved;
 mod scan;

@@ -5,10 +5,10 @@ use std::path::{MAIN_SEPARATOR, Path};
 
 use serde_json::{Value, json};
 
-use super::causes;
 use super::findings::{Finding, Level, Occurrence};
 use super::outcome::Outcome;
 use super::report::headline;
+use super::{causes, rules};
 use crate::run::Verdict;
 use crate::scenario::deployment::Place;
 
@@ -37,15 +37,14 @@ pub fn log(outcome: &Outcome<'_>, findings: &[Finding]) -> Value {
 }
 
 fn rule(finding: &Finding) -> Value {
-    let text = match finding.kinds.is_empty() {
-        true => "the effect on delivery could not be checked",
-        false => causes::text(finding.rule),
-    };
+    let summary = causes::text(finding.rule);
+    let rule = rules::find(finding.rule);
+    let help = "`sim check -v` shows the settings, the assumptions and the runs.";
     json!({
         "id": finding.rule,
-        "shortDescription": { "text": text },
-        "fullDescription": { "text": text },
-        "help": { "text": "`sim check -v` shows the settings, the assumptions and the runs." },
+        "shortDescription": { "text": summary },
+        "fullDescription": { "text": rule.map_or(summary, |rule| rule.explanation) },
+        "help": { "text": rule.map_or(help, |rule| rule.fix) },
     })
 }
 
