@@ -6,8 +6,8 @@
 //! - **The record.** A [`history`] has each [`event`] and each [`call`] of a trial. [`tokens`]
 //!   identify the inputs in any output, and [`fields`] splits an output into comparable values.
 //! - **The expectation.** Two runs without faults give the [`baseline`], whose [`model`] gives
-//!   each topic, table and field a role by one of the [`rules`]. [`fault_free`] finds the
-//!   violations in those runs themselves.
+//!   each topic, table and field a role by one of the [`rules`]. [`text`] splits their names.
+//!   [`fault_free`] finds the violations in those runs themselves.
 //! - **The user's rules.** Each [`invariant`] is a query, and an input may have another right
 //!   [`outcome`]. [`overwrites`] finds the rows that later inputs replace.
 //! - **The search.** The baseline determines each [`fault`] of the [`plan`], and the [`pace`] of
@@ -48,6 +48,7 @@ pub mod scope;
 mod survey;
 #[cfg(test)]
 mod tests;
+pub mod text;
 pub mod tokens;
 pub mod trial;
 pub mod verdict;

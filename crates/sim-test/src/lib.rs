@@ -38,7 +38,8 @@ mod trial;
 use seedlog_sim_judge::fixtures;
 use seedlog_sim_judge::{
     baseline, blind_spots, call, claim, clock, coverage, diagnosis, event, expiry, fault,
-    fault_free, history, instance, invariant, inventory, model, pace, plan, rules, scope, verdict,
+    fault_free, history, instance, invariant, inventory, model, pace, plan, rules, scope, text,
+    verdict,
 };
 
 pub use clock::ClockKind;

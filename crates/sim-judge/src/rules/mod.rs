@@ -7,6 +7,8 @@ pub mod names;
 #[cfg(test)]
 mod tests;
 
+use crate::text::split_name;
+
 macro_rules! rules {
     ($($name:ident: $reason:literal;)*) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
@@ -158,15 +160,7 @@ impl Rule {
 
 /// Splits a name such as `value.orderId` into words in lower case.
 fn words(path: &str) -> Vec<String> {
-    let mut spaced = String::new();
-    for (before, letter) in " ".chars().chain(path.chars()).zip(path.chars()) {
-        if letter.is_uppercase() && before.is_lowercase() {
-            spaced.push(' ');
-        }
-        spaced.push(letter.to_ascii_lowercase());
-    }
-    let words = spaced.split([' ', '.', '_', '-', ':', '/', '[', ']']);
-    words.filter(|word| !word.is_empty()).map(Into::into).collect()
+    split_name(path, |character| " ._-:/[]".contains(character))
 }
 
 fn has_word(path: &str, candidates: &[&str]) -> bool {

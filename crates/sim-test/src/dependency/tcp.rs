@@ -3,6 +3,7 @@
 use seedlog_proxy::resp::{Parser, Value};
 
 use crate::call::{Access, WITHOUT_TOKEN};
+use crate::text::is_listed;
 
 /// The Redis commands that change no data. Any other command may.
 const REDIS_READS: &str = "AUTH BITCOUNT CLIENT CLUSTER COMMAND CONFIG DBSIZE DISCARD ECHO \
@@ -43,7 +44,7 @@ impl Stream {
         let commands = self.redis_commands(bytes);
         self.is_redis |= !commands.is_empty();
         self.has_had_token |= has_token;
-        let write = commands.iter().find(|name| !REDIS_READS.split(' ').any(|read| read == *name));
+        let write = commands.iter().find(|name| !is_listed(REDIS_READS, name));
         let verb = if has_token {
             commands.first().map_or("request", String::as_str)
         } else if self.is_redis {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::symptom::variables;
+use crate::text::is_listed;
 
 /// The words in the name of a variable that show its server, by the placeholder of the server.
 const SERVERS: [(&str, &str); 6] = [
@@ -28,7 +29,7 @@ pub struct Project {
 }
 
 fn has_word(name: &str, list: &str) -> bool {
-    name.split('_').any(|word| list.split(' ').any(|listed| listed == word))
+    name.split('_').any(|word| is_listed(list, word))
 }
 
 /// Returns the value for a variable that seems to hold a part of the address of a server.

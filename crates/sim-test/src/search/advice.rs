@@ -11,6 +11,7 @@ pub use crate::obstacle::rejections;
 use crate::obstacle::{Failure, Obstacle, Project};
 use crate::process::preset_variables;
 use crate::spec::{Backend, Service, Test};
+use crate::text::is_listed;
 use crate::trial::Finished;
 
 const MAX_ENTRIES: usize = 3_000;
@@ -19,10 +20,6 @@ const MAX_FILE_BYTES: u64 = 100_000;
 const EXTENSIONS: &str =
     "md env yml yaml properties conf ini toml json cfg py js mjs ts go java kt scala cs rb rs";
 const SKIPPED_DIRECTORIES: &str = "node_modules vendor venv target build dist obj test tests";
-
-fn is_in(list: &str, word: &str) -> bool {
-    list.split(' ').any(|listed| listed == word)
-}
 
 /// Returns the documents, configuration files and sources that are nearest to a directory.
 pub fn project_files(directory: &Path) -> Vec<PathBuf> {
@@ -38,9 +35,10 @@ pub fn project_files(directory: &Path) -> Vec<PathBuf> {
             let Ok(metadata) = entry.metadata() else { continue };
             let name = entry.file_name().display().to_string();
             let extension = name.rsplit('.').next().unwrap_or_default();
-            if metadata.is_dir() && !name.starts_with('.') && !is_in(SKIPPED_DIRECTORIES, &name) {
+            if metadata.is_dir() && !name.starts_with('.') && !is_listed(SKIPPED_DIRECTORIES, &name)
+            {
                 directories.push_back(entry.path());
-            } else if (is_in(EXTENSIONS, extension) || name.starts_with(".env"))
+            } else if (is_listed(EXTENSIONS, extension) || name.starts_with(".env"))
                 && metadata.is_file()
                 && metadata.len() <= MAX_FILE_BYTES
                 && files.len() < MAX_FILES

@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
-use super::names::{Sensitivity, is_in, is_public_value};
+use super::names::{Sensitivity, is_public_value};
 use super::text::{self, Source, Span, is_in_name};
 use super::{HIDDEN, Secret, in_environment};
 use crate::process::shell::{self, Character, Role};
+use crate::text::is_listed;
 
 /// Stands for each character of a placeholder, and for the `$` of a shell's expansion.
 const EXPANSION: char = '\0';
@@ -95,7 +96,7 @@ struct Argument {
 impl PasswordFlag {
     fn find(&self, text: &str, before: &[Argument]) -> Option<Span> {
         let mut files = before.iter().filter_map(|argument| argument.text.rsplit('/').next());
-        let program = files.find(|file| is_in(self.programs, file))?;
+        let program = files.find(|file| is_listed(self.programs, file))?;
         let mut value = text;
         if before.last()?.text != self.flag || self.value == FlagValue::Attached {
             value = text.strip_prefix(self.flag)?;
@@ -165,7 +166,7 @@ impl Scanner {
         shell::PLACEHOLDERS.contains(&inside)
             || self.placeholders.iter().any(|placeholder| placeholder == inside)
             || (inside.split(':').all(|part| part.chars().all(is_in_name))
-                && is_in(INPUT_PLACEHOLDERS, name.rsplit('.').next().unwrap_or(name)))
+                && is_listed(INPUT_PLACEHOLDERS, name.rsplit('.').next().unwrap_or(name)))
     }
 
     fn arguments(&self, words: &[String], syntax: Syntax) -> Vec<Argument> {
@@ -217,7 +218,7 @@ impl Scanner {
     /// Returns the secrets of an argument, in order and without overlaps.
     fn spans(&self, text: &str, before: &[Argument], syntax: Syntax) -> Vec<Span> {
         let is_nested_script = matches!(before, [.., shell, option]
-            if shell.text.ends_with("sh") && is_in("-c -ec -lc", &option.text));
+            if shell.text.ends_with("sh") && is_listed("-c -ec -lc", &option.text));
         let mut candidates = Vec::new();
         if is_nested_script {
             candidates.extend(self.spans_in_script(text));

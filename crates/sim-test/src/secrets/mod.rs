@@ -22,6 +22,8 @@ use serde_json::Value;
 
 pub use self::command::{Found, Scanner, Syntax, variables};
 pub use self::detector::{SecretDetector, Variables, in_variables, parse_variables};
+use crate::text::is_listed;
+
 use self::names::{Sensitivity, is_public_value};
 pub use self::names::{names_certain_secret, names_secret};
 pub use self::passwords::UnreadableFile;
@@ -67,8 +69,7 @@ impl Secret {
     pub fn as_dummy(&self) -> Option<&str> {
         let lower = self.0.to_ascii_lowercase();
         let (first, kind) = lower.split_once(['-', '_']).unwrap_or((&lower, "key"));
-        let is_dummy =
-            names::is_in(DUMMIES, first) && names::is_in("key secret token password", kind);
+        let is_dummy = is_listed(DUMMIES, first) && is_listed("key secret token password", kind);
         (is_dummy || lower.trim_start_matches("test").is_empty()).then_some(&self.0)
     }
 

@@ -2,6 +2,8 @@
 
 use seedlog_config_files::is_secret_name;
 
+use crate::text::{contains_any, is_listed, split_name};
+
 /// Names with these endings say where a secret is, or only resemble the name of one.
 const PUBLIC_SUFFIXES: &str = "file path dir field stdin endpoint location oldpwd toolchain";
 /// The last words of settings about secrets.
@@ -31,21 +33,9 @@ pub enum Sensitivity {
     Certain,
 }
 
-/// Returns whether a list of words with spaces between them has a word.
-pub fn is_in(list: &str, word: &str) -> bool {
-    list.split(' ').any(|listed| listed == word)
-}
-
 /// Returns the words of an identifier in lower case.
 fn words(name: &str) -> Vec<String> {
-    let mut spaced = String::new();
-    for character in name.chars() {
-        if character.is_uppercase() && spaced.ends_with(char::is_lowercase) {
-            spaced.push(' ');
-        }
-        spaced.push(if character.is_alphabetic() { character } else { ' ' });
-    }
-    spaced.split_whitespace().map(str::to_lowercase).collect()
+    split_name(name, |character| !character.is_alphabetic())
 }
 
 impl Sensitivity {
@@ -53,15 +43,16 @@ impl Sensitivity {
         let words = words(name);
         let Some((last, before)) = words.split_last() else { return Sensitivity::Public };
         let letters = words.concat();
-        let is_certain = is_in(CERTAIN_LAST_WORDS, last)
-            || CERTAIN_PARTS.split(' ').any(|part| letters.contains(part));
-        let is_data_key = last == "key" && matches!(before, [kind] if is_in(DATA_KEYS, kind));
+        let is_certain =
+            is_listed(CERTAIN_LAST_WORDS, last) || contains_any(&letters, CERTAIN_PARTS);
+        let is_data_key = last == "key" && matches!(before, [kind] if is_listed(DATA_KEYS, kind));
         let last_pair = words[words.len().saturating_sub(2)..].join("-");
         if is_location(name)
             || name.starts_with("--no-")
-            || (last == "topic" || words[0] == "topic") && !is_in("password secret key token", last)
-            || is_in(PUBLIC_LAST_WORDS, last)
-            || is_in(PUBLIC_LAST_PAIRS, &last_pair)
+            || (last == "topic" || words[0] == "topic")
+                && !is_listed("password secret key token", last)
+            || is_listed(PUBLIC_LAST_WORDS, last)
+            || is_listed(PUBLIC_LAST_PAIRS, &last_pair)
         {
             Sensitivity::Public
         } else if is_certain {
@@ -97,7 +88,7 @@ fn looks_generated(value: &str) -> bool {
 }
 
 pub fn names_webhook(text: &str) -> bool {
-    words(text).iter().any(|word| is_in("hook hooks webhook webhooks", word))
+    words(text).iter().any(|word| is_listed("hook hooks webhook webhooks", word))
 }
 
 /// Returns what follows the host of an HTTP URL, unless the server is a local one.
@@ -116,5 +107,5 @@ pub fn names_certain_secret(name: &str) -> bool {
 }
 
 pub fn is_public_value(value: &str) -> bool {
-    value.is_empty() || is_in(PUBLIC_VALUES, &value.to_ascii_lowercase())
+    value.is_empty() || is_listed(PUBLIC_VALUES, &value.to_ascii_lowercase())
 }

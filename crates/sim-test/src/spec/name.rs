@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use crate::secrets::{Scanner, Syntax};
+use crate::text::is_listed;
 
 /// Programs that run the application, and their subcommands.
 const RUNNERS: &str = "sh bash zsh env exec timeout nice nohup setsid stdbuf time sudo taskset \
@@ -19,10 +20,6 @@ const OPTIONS: &str = "-cp -classpath --class-path --module-path --add-opens --a
 const EXTENSIONS: &str = "py js mjs cjs ts jar war java go rb php sh dll exe bin out elf pyz \
     pex pyc mts phar exs kts csproj linux amd64 arm64";
 const MAX_LENGTH: usize = 60;
-
-fn is_in(list: &str, word: &str) -> bool {
-    list.split(' ').any(|it| it == word)
-}
 
 pub fn is_name(name: &str) -> bool {
     let is_valid = name.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it));
@@ -43,9 +40,9 @@ pub fn name_of(command: &[String]) -> String {
 fn name_in_statement(statement: &str) -> Option<&str> {
     let mut words = statement.split_whitespace().map(|word| word.trim_matches(['"', '\'', '(']));
     while let Some(word) = words.next() {
-        if is_in(PREPARATIONS, word) {
+        if is_listed(PREPARATIONS, word) {
             break;
-        } else if is_in(OPTIONS, word) {
+        } else if is_listed(OPTIONS, word) {
             words.next();
         } else if word.contains("wait-for") {
             words.find(|word| *word == "--");
@@ -60,7 +57,7 @@ fn name_in_statement(statement: &str) -> Option<&str> {
 fn name_in(word: &str) -> Option<&str> {
     let file = word.rsplit('/').next()?;
     let program = file.trim_end_matches(|it: char| it == '.' || it.is_ascii_digit());
-    if word.starts_with('-') || word.contains('=') || is_in(RUNNERS, program) {
+    if word.starts_with('-') || word.contains('=') || is_listed(RUNNERS, program) {
         return None;
     }
     let is_version = |at: &usize| {
@@ -70,6 +67,7 @@ fn name_in(word: &str) -> Option<&str> {
         rest.starts_with('*') || (after.len() < rest.len() && (is_dotted || file.ends_with(".jar")))
     };
     let end = file.match_indices(['-', '_']).map(|(at, _)| at).find(is_version);
-    let name = file[..end.unwrap_or(file.len())].rsplit('.').find(|it| !is_in(EXTENSIONS, it))?;
+    let name =
+        file[..end.unwrap_or(file.len())].rsplit('.').find(|it| !is_listed(EXTENSIONS, it))?;
     is_name(name).then_some(name)
 }
