@@ -9,6 +9,7 @@
 
 mod container;
 mod error;
+mod proc_net;
 mod router;
 
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
@@ -27,6 +28,8 @@ use std::sync::Arc;
 
 pub use container::{Contained, Container, Mount, Step};
 pub use error::Unavailable;
+#[doc(hidden)]
+pub use proc_net::parse_proc_address;
 pub use router::{Destination, Progress, Route, Router};
 use seedlog_clock::Clock;
 

@@ -59,7 +59,7 @@ impl Identity {
             return Some(Response::Continue);
         };
         Some(match known.purpose {
-            // Root can use the file whoever owns it.
+            // Root can use the file regardless of its owner.
             Purpose::ChangeOwner => Response::Succeed,
             Purpose::Switch => {
                 let _ = self.other_id.set(other);

@@ -167,7 +167,7 @@ impl Root {
         }
         env::set_current_dir(&self.scratch)?;
         sys::mount_with(c"overlay", c"root", 0, OVERLAY_OPTIONS)?;
-        // The kernel creates these without permissions, so nobody but root could remove them.
+        // The kernel creates these without permissions, so only root could remove them.
         for path in ["work/work", "work/work/incompat", "work/work/incompat/volatile"] {
             let _ = fs::set_permissions(path, Permissions::from_mode(0o700));
         }

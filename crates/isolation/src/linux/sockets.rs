@@ -12,6 +12,8 @@ use std::sync::{Mutex, MutexGuard};
 
 use seedlog_clock::lock;
 
+use crate::proc_net::parse_proc_address;
+
 const TCP_LISTEN: &str = "0A";
 const COLUMNS_BEFORE_PATH: usize = 7;
 
@@ -33,16 +35,7 @@ fn rows(mut table: &File) -> io::Result<impl Iterator<Item = io::Result<Vec<u8>>
 fn parse_listener(row: &[u8]) -> Option<SocketAddr> {
     let columns = Vec::from_iter(str::from_utf8(row).ok()?.split_whitespace());
     let [_, local, _, TCP_LISTEN, ..] = columns[..] else { return None };
-    let (host, port) = local.split_once(':')?;
-    let mut bytes = Vec::new();
-    for start in (0..host.len()).step_by(8) {
-        bytes.extend(u32::from_str_radix(host.get(start..start + 8)?, 16).ok()?.to_ne_bytes());
-    }
-    let host = match bytes.first_chunk::<16>() {
-        Some(octets) => IpAddr::from(*octets).to_canonical(),
-        None => IpAddr::from(*bytes.first_chunk::<4>()?),
-    };
-    Some(SocketAddr::new(host, u16::from_str_radix(port, 16).ok()?))
+    parse_proc_address(local)
 }
 
 fn parse_path(mut row: &[u8]) -> Option<&Path> {

@@ -7,8 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirEntry};
 use std::io::{self, BufRead as _, BufReader};
-use std::net::{IpAddr, SocketAddr};
-use std::ops::BitOr;
+use std::net::SocketAddr;
 use std::os::unix::fs::{DirEntryExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
@@ -19,6 +18,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use seedlog_clock::{Clock, FindSibling, Observer};
+use seedlog_isolation::parse_proc_address;
 use seedlog_stores::lock_spawning;
 
 use super::lock;
@@ -219,18 +219,22 @@ impl Process {
 
     /// Returns whether it handles, blocks or ignores a signal.
     pub fn survives(&self, signal: Signal) -> bool {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.id)).unwrap_or_default();
-        let fields = status.lines().filter_map(|line| line.split_once(':'));
-        let sets = fields.filter(|(name, _)| ["SigCgt", "SigBlk", "SigIgn"].contains(name));
-        let mask =
-            sets.flat_map(|(_, set)| u64::from_str_radix(set.trim(), 16)).fold(0, BitOr::bitor);
-        (1..=64)
-            .any(|number| mask >> (number - 1) & 1 == 1 && Signal::try_from(number) == Ok(signal))
+        is_in_signal_sets(self.id, signal, &["SigCgt", "SigBlk", "SigIgn"])
     }
 
     fn descriptors(&self) -> impl Iterator<Item = DirEntry> + use<> {
         entries(&format!("/proc/{}/fd", self.id))
     }
+}
+
+/// Returns whether a signal is in one of the named sets of `/proc/PID/status`.
+#[expect(clippy::as_conversions, reason = "nix has no other way to get the number of a signal")]
+pub fn is_in_signal_sets(process: Pid, signal: Signal, names: &[&str]) -> bool {
+    let bit = 1 << (signal as i32 - 1);
+    let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
+    let fields = status.lines().filter_map(|line| line.split_once(':'));
+    let mut sets = fields.filter(|(name, _)| names.contains(name));
+    sets.any(|(_, set)| u128::from_str_radix(set.trim(), 16).is_ok_and(|mask| mask & bit != 0))
 }
 
 /// Returns the distinct remote addresses of the outgoing TCP connections.
@@ -269,7 +273,7 @@ pub fn other_server(port: u16) -> Option<LocalServer> {
     };
     let is_command =
         ProcessTag::of(owner).is_some_and(|tag| tag.0 / MAX_TAGS / MAX_SALT == own_prefix());
-    let program = fs::read_to_string(format!("/proc/{owner}/comm")).ok()?;
+    let program = Process::read(owner)?.program()?;
     (owner != Pid::this() && !is_command).then_some(LocalServer { program })
 }
 
@@ -311,27 +315,14 @@ fn all_sockets(states: &[&str]) -> Vec<Socket> {
             } else if let [_, local, remote, state, _, _, _, _, _, inode, ..] = fields[..]
                 && let Ok(inode) = inode.parse()
                 && states.contains(&state)
-                && let (Some(local), Some(remote)) = (parse_address(local), parse_address(remote))
+                && let Some(local) = parse_proc_address(local)
+                && let Some(remote) = parse_proc_address(remote)
             {
                 sockets.push(Socket { inode, local, remote });
             }
         }
     }
     sockets
-}
-
-/// Parses an address such as `0100007F:2384`, whose 32-bit words are in the host's byte order.
-fn parse_address(text: &str) -> Option<SocketAddr> {
-    let (host, port) = text.split_once(':')?;
-    let mut bytes = Vec::new();
-    for start in (0..host.len()).step_by(8) {
-        bytes.extend(u32::from_str_radix(host.get(start..start + 8)?, 16).ok()?.to_ne_bytes());
-    }
-    let host = match <[u8; 4]>::try_from(&bytes[..]) {
-        Ok(bytes) => IpAddr::from(bytes),
-        Err(_) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?),
-    };
-    Some(SocketAddr::new(host.to_canonical(), u16::from_str_radix(port, 16).ok()?))
 }
 
 /// Returns the distinct regular files that are open for writing.

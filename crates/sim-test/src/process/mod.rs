@@ -31,6 +31,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::Signal;
+use nix::unistd::Pid;
 pub use seedlog_clock::lock;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -346,7 +347,7 @@ pub fn catch_termination(handler: fn()) {
         return;
     };
     let mut kinds = vec![SignalKind::terminate()];
-    if !ignores_hangup() {
+    if !descendants::is_in_signal_sets(Pid::this(), Signal::SIGHUP, &["SigIgn"]) {
         kinds.push(SignalKind::hangup());
     }
     for kind in kinds {
@@ -360,14 +361,6 @@ pub fn catch_termination(handler: fn()) {
         }
     }
     thread::spawn(move || runtime.block_on(std::future::pending::<()>()));
-}
-
-fn ignores_hangup() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let Some(mask) = status.lines().find_map(|line| line.strip_prefix("SigIgn:")) else {
-        return false;
-    };
-    u128::from_str_radix(mask.trim(), 16).is_ok_and(|mask| mask & 1 == 1)
 }
 
 /// Says how a process ended: `exited with code 1`.
