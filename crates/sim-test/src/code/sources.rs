@@ -83,8 +83,8 @@ impl Sources {
         let paths = BTreeSet::from_iter(frames.map(|frame| frame.path)).into_iter();
         let files = paths.filter_map(|path| {
             let mentioned = Path::new(&path);
-            let copy = images.iter().find_map(|image| image.locate(mentioned));
-            let file = match copy.filter(|_| mentioned.is_absolute()) {
+            let searched = if mentioned.is_absolute() { images } else { &[] };
+            let file = match searched.iter().find_map(|image| image.locate(mentioned)) {
                 Some(copy) => self.original_of(&copy)?,
                 None => self.resolve(mentioned)?,
             };

@@ -72,7 +72,7 @@ const PROXY_VARIABLES: &[&str] = &["http_proxy", "https_proxy", "all_proxy", "gr
 /// The container of one command.
 #[derive(Clone)]
 pub struct InImage {
-    pub deployment: Deployment,
+    pub deployment: Arc<Deployment>,
     pub container: Container,
 }
 

@@ -54,7 +54,7 @@ fn run<T>(
 pub fn image_variables(test: &Test, console: &Console<'_>) -> Result<Vec<String>, FirstRunError> {
     let deployments = test.load_images(console.progress, &console.is_interrupted);
     let deployments = deployments.map_err(|error| test.redact(&error.to_string()))?;
-    Ok(deployments.into_values().flat_map(|deployment| deployment.variables.into_keys()).collect())
+    Ok(deployments.values().flat_map(|deployment| deployment.variables.keys().cloned()).collect())
 }
 
 fn obstacle(found: &Discovered) -> Option<Obstacle> {

@@ -259,9 +259,10 @@ fn with_context<T>(
     let mut test = test.clone();
     if test.options.has_images() {
         seedlog_isolation::Network::check_containers(&workspace.directory.join("check"))?;
-        test.deployments = test.load_images(console.progress, &console.is_interrupted)?.into();
+        test.deployments = test.load_images(console.progress, &console.is_interrupted)?;
         test.add_file_secrets();
-        for note in test.deployments.values().filter_map(crate::spec::Deployment::describe_signal) {
+        for note in test.deployments.values().filter_map(|deployment| deployment.describe_signal())
+        {
             (console.line)(&note);
         }
     }

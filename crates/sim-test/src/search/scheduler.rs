@@ -123,10 +123,21 @@ pub fn run_one(
     activity: &str,
     trial: &RunTrial<'_>,
 ) -> Result<Finished, SearchError> {
-    let work = Repetition::new(1, &console.is_interrupted, trial);
+    run_one_until(console, activity, &console.is_interrupted, trial)?
+        .ok_or(SearchError::Interrupted)
+}
+
+/// Is like [`run_one`]. Returns `None` if `should_stop` keeps the trial from starting.
+pub fn run_one_until(
+    console: &Console<'_>,
+    activity: &str,
+    should_stop: &(dyn Fn() -> bool + Sync),
+    trial: &RunTrial<'_>,
+) -> Result<Option<Finished>, SearchError> {
+    let work = Repetition::new(1, should_stop, trial);
     let mut finished = None;
     run(&work, Jobs::ONE, &mut |trial| finished = Some(trial), &|| (console.progress)(activity))?;
-    finished.ok_or(SearchError::Interrupted)
+    Ok(finished)
 }
 
 /// The number of trials that have not ended.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use nix::sys::signal::Signal;
 use seedlog_image::{Cache, Image, Progress, User};
@@ -10,7 +11,6 @@ use super::Test;
 use super::container::{ContainerOptions, InvalidContainer, Volume, VolumeSource, parse_signal};
 
 /// How a process or a setup job runs.
-#[derive(Clone)]
 pub struct Deployment {
     pub name: String,
     pub image: Image,
@@ -126,13 +126,13 @@ impl Test {
         &self,
         show: &dyn Fn(&str),
         is_interrupted: &dyn Fn() -> bool,
-    ) -> Result<BTreeMap<String, Deployment>, ImageError> {
+    ) -> Result<BTreeMap<String, Arc<Deployment>>, ImageError> {
         let mut deployments = BTreeMap::new();
         for (name, options) in self.containers() {
             let show = |activity: &str| show(&format!("image of {name}: {activity}"));
             let progress = Progress::new(&show, is_interrupted);
             let deployment = Deployment::load(self, &name, &options, progress)?;
-            deployments.insert(name, deployment);
+            deployments.insert(name, Arc::new(deployment));
         }
         Ok(deployments)
     }

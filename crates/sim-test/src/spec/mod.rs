@@ -154,7 +154,7 @@ pub struct Test {
     /// All of them, which containers get.
     all_file_variables: Variables,
     /// The processes and the setup jobs that have images, once those are loaded.
-    pub(crate) deployments: Arc<BTreeMap<String, Deployment>>,
+    pub(crate) deployments: BTreeMap<String, Arc<Deployment>>,
     /// The cause of a container that cannot occur in these trials.
     pub(crate) ruled_out: Option<Cause>,
     pub(crate) recorder: Option<Arc<Recorder>>,
@@ -442,7 +442,7 @@ impl Test {
             )?,
             file_variables,
             all_file_variables,
-            deployments: Arc::default(),
+            deployments: BTreeMap::new(),
             ruled_out: None,
             recorder: None,
             services: spec.services()?,

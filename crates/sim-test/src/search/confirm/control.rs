@@ -18,7 +18,7 @@ use crate::fault::{Action, Class, Fault};
 use crate::history::History;
 use crate::instance::Instance;
 use crate::pace::Pace;
-use crate::search::scheduler::{self, Jobs, Repetition};
+use crate::search::scheduler::run_one_until;
 use crate::search::shrink::has_workload;
 use crate::search::{Search, SearchError, Undecided};
 use crate::trial::{End, Finished, Job, run_with_faults};
@@ -225,11 +225,7 @@ impl Search<'_> {
         };
         let deadline = Instant::now() + MAX_TIME;
         let should_stop = || (context.workspace.is_interrupted)() || Instant::now() >= deadline;
-        let work = Repetition::new(1, &should_stop, &run);
-        let mut control = None;
-        let show_progress = || (self.console.progress)("sending as many inputs in small groups");
-        scheduler::run(&work, Jobs::ONE, &mut |trial| control = Some(trial), &show_progress)?;
-        Ok(control)
+        run_one_until(self.console, "sending as many inputs in small groups", &should_stop, &run)
     }
 
     /// Returns a limit unless the failure needs its faults or its load.
