@@ -5,6 +5,7 @@
 //! It also runs the `queries` of the invariants, and reads the `files` that the application writes.
 //! `search` runs the trials, and `report` words the results, with the place in the user's `code`.
 //! `discovery` chooses the topics from a first run, and `obstacle` says why such a run has failed.
+//! `logged_error` picks the error from a log, and `shell` quotes and fills commands.
 //! A `recording` saves the trials, and `doctor` tries what they need from the machine.
 //!
 //! The plan, the verdict and the diagnosis are pure functions of histories, in `seedlog-sim-judge`.
@@ -21,6 +22,7 @@ mod discovery;
 mod doctor;
 mod files;
 mod inputs;
+mod logged_error;
 mod network;
 mod obstacle;
 mod process;
@@ -29,6 +31,7 @@ mod recording;
 mod report;
 mod search;
 mod secrets;
+mod shell;
 mod sink;
 mod source;
 mod spec;
@@ -44,21 +47,22 @@ use seedlog_sim_judge::{
 
 pub use clock::ClockKind;
 pub use discovery::{
-    Discovery, Exit, FirstRun, Flow, InputCounts, Question, StubCall, TopicChoice, TopicRole,
-    TopicUse,
+    Exit, FirstRun, Flow, InputCounts, Question, StubCall, TopicChoice, TopicRole, TopicUse,
 };
 pub use doctor::{Capability, capabilities};
 pub use history::{ConnectionOutcome, HostPort, RequestLine, TrialServer};
+pub use logged_error::application_error;
 pub use network::{ConnectionAttempt, ServerKind};
-pub use obstacle::{Obstacle, ObstacleKind, Setting, Step, application_error};
+pub use obstacle::{Obstacle, ObstacleKind, Setting, Step};
 pub use plan::Shard;
 pub use process::catch_termination;
 pub use recording::{RecordingError, is_trial_recording, judge_recording};
 pub use report::{Effects, MergedShards, Outcome, ShardError, ShardResult, merge_shards};
 pub use search::{
-    Console, FirstRunError, SkippableNames, first_run, image_variables, search, skippable_names,
-    try_inputs,
+    Console, Discovery, FirstRunError, first_run, image_variables, search, try_inputs,
 };
 pub use secrets::SecretDetector;
-pub use spec::{ContainerOptions, SearchOptions, Spec, StoreOption, Test};
+pub use spec::{
+    ContainerOptions, SearchOptions, SkippableNames, Spec, StoreOption, Test, skippable_names,
+};
 pub use trial::Note;

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use seedlog::time::Instant;
 use seedlog_sim_judge::tokens::{entity_number, may_have_token, token};
+use seedlog_sim_judge::trial::{Finished, Note};
 
 use super::{Place, frames, places_in};
 use crate::history::{EventKind, Name};
-use crate::obstacle::{application_error, has_log_level, reports_error};
-use crate::trial::{Finished, Note};
+use crate::logged_error::{application_error, has_log_level, reports_error};
 
 const TRACEBACK: &str = "Traceback (most recent call last)";
 /// The longest time between a failure and its message, and between that and an exit.

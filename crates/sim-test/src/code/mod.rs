@@ -13,12 +13,12 @@ mod threads;
 
 use std::fmt::{self, Display, Formatter};
 
+use seedlog_sim_judge::trial::Finished;
 use serde::{Deserialize, Serialize};
 
 pub use self::logged::{Logged, TrialLog};
 pub use self::sources::Sources;
 pub use self::threads::Threads;
-use crate::trial::Finished;
 
 /// A line of the user's project. Its path starts at the root of the repository.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]

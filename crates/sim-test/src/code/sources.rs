@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use seedlog_image::Image;
+use seedlog_sim_judge::trial::Note;
 
 use super::frames;
-use crate::trial::Note;
 
 const MAX_ENTRIES: usize = 50_000;
 const DEPENDENCY_DIRECTORIES: [&str; 6] =

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use seedlog::message::Api;
+use seedlog_sim_judge::trial::{Finished, Note};
 use serde::{Deserialize, Serialize};
 
 use super::{Place, frames, places_in};
 use crate::history::{Hang, Name};
-use crate::trial::{Finished, Note};
 
 const THREAD_STARTS: [&str; 4] = ["Thread 0x", "Current thread 0x", "\"", "goroutine "];
 /// What follows this in Go is not a part of the stack.

@@ -7,7 +7,7 @@ use std::path::Path;
 use seedlog_sim_cluster::scenario::text::decoded;
 use seedlog_stores::{InitialData, Product, Settings, Store, StoreError, StoreErrorKind};
 
-use crate::process::with_variables;
+use crate::shell::with_variables;
 use crate::spec::{StoreChoice, Test, is_url};
 
 const MAX_FILE: u64 = 256 << 20;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use seedlog::ids::{TopicName, topic_name_fault};
 use seedlog::message::Api;
 use seedlog::time::Instant;
+use seedlog_sim_judge::trial::{Finished, Note};
 
 use super::flow::{self, Flow};
 use crate::call::Protocol;
@@ -14,7 +15,6 @@ use crate::history::{EventKind, History, Logged, TopicRequests};
 use crate::network::ConnectionAttempt;
 use crate::rules::{Rule, names};
 use crate::secrets::{Redact, Secrets};
-use crate::trial::{Finished, Note};
 
 /// Writes without inputs that are this far apart come from a timer.
 const MIN_PERIOD: Duration = Duration::from_millis(900);

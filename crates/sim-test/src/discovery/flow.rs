@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use seedlog::time::Instant;
+use seedlog_sim_judge::trial::Note;
 
 use super::first_run::{TopicKind, TopicUse};
 use crate::call::Call;
 use crate::history::{Field, Fields, History, Logged, Record, Turn};
-use crate::obstacle::reports_error;
+use crate::logged_error::reports_error;
 use crate::rules::Rule;
 use crate::rules::fields::{EMPTY_VALUES, ERROR_VALUES, wrap_failed_input};
-use crate::trial::Note;
 
 /// What became of the inputs of one topic or route.
 #[derive(Clone, Debug, Default)]

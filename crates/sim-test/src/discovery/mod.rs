@@ -13,29 +13,9 @@ mod question;
 #[cfg(test)]
 mod tests;
 
-use crate::obstacle::Obstacle;
-use crate::report::Effects;
 pub use choice::{Given, TopicChoice, TopicRole, TopicsSeen};
 pub use first_run::{Exit, FirstRun, InputCounts, StubCall, TopicUse};
 pub use flow::Flow;
 pub use guesses::Guesses;
 pub use plan::{MAX_STARTS, Plan};
 pub use question::Question;
-
-/// What a few short runs without faults have shown.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct Discovery {
-    /// The run from which the topics were chosen.
-    pub run: FirstRun,
-    pub topics: TopicChoice,
-    pub starts: usize,
-    /// Why the inputs have no outputs that a test could judge, and the next step.
-    pub obstacle: Option<Obstacle>,
-    /// The same as text.
-    pub failure: Option<String>,
-    /// What the first input of each topic has caused.
-    pub effects: Effects,
-    /// The variables that the test sets by itself.
-    pub preset_variables: Vec<&'static str>,
-}

@@ -8,7 +8,7 @@ use seedlog::message::Api;
 use super::*;
 use crate::fixtures::{Builder, Sent};
 use crate::history::{EventKind, Field, Fields, Partition, TopicRequests, Turn};
-use crate::obstacle::reports_error;
+use crate::logged_error::reports_error;
 
 struct Application {
     builder: Builder,

@@ -12,7 +12,7 @@ use seedlog_stores::decoder_for;
 
 pub use self::outputs::OutputFiles;
 use crate::history::WrittenFile;
-use crate::obstacle::has_log_level;
+use crate::logged_error::has_log_level;
 
 /// So much is read at the start of a file, and at its end.
 const PART_BYTES: u32 = 512 << 10;

@@ -14,9 +14,9 @@ use seedlog_sim_live::server::RegistryServer;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
+use super::Header;
 use super::error::InputError;
 use super::pattern::Pattern;
-use super::sample::Header;
 use super::template::Template;
 use crate::process::{Dialog, DialogError, SocketThread, Workspace, lock};
 use crate::spec::Test;

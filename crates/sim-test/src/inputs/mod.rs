@@ -42,7 +42,6 @@ pub use self::decode::{Decoder, add_column};
 pub use self::error::InputError;
 use self::pattern::Pattern;
 pub use self::record::{BatchFormat, Input, RecordKind, TopicLimits};
-pub use self::sample::Header;
 pub use self::steps::StepId;
 use self::steps::StepTemplates;
 use self::template::{Template, Values};
@@ -51,6 +50,7 @@ pub use self::tokens::{COMMON_PREFIX_TOKENS, Finder, entity_number, token, uuid}
 pub use crate::fault::{Defect, MAX_PADDED_BYTES};
 use crate::history::{Control, Partition};
 use crate::secrets::Secret;
+pub use crate::spec::Header;
 use crate::spec::{Fixtures, Framing, Test, Topic};
 
 const MAX_COUNT: usize = 10_000;

@@ -3,10 +3,11 @@
 use seedlog::ids::TopicName;
 use seedlog_schemas::IdKind;
 
+use super::Header;
 use super::codec::{Codec, Codecs};
 use super::error::InputError;
 use super::json;
-use super::sample::{self, Header, Sample};
+use super::sample::{self, Sample};
 use super::source::Source;
 use super::template::{Template, Values, masked};
 use crate::secrets::{self, Secret, names_secret};

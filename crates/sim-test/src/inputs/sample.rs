@@ -3,12 +3,7 @@
 use serde_json::Value;
 
 use super::error::SampleError;
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Header<T> {
-    pub name: String,
-    pub value: Option<T>,
-}
+use crate::spec::Header;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sample {

@@ -1,31 +1,28 @@
 //! Says why a run without faults has failed: what was seen, and the one next `step`.
 //!
-//! `log` picks the application's own error, and `symptom` classifies it. The rules in `servers` and
-//! `records` are tried in a fixed order. `project` has names from the application's files.
+//! The rules in `servers` and `records` are tried in a fixed order. `project` has names from the
+//! application's files.
 
-mod log;
 mod project;
 mod records;
 mod servers;
 mod step;
-mod symptom;
 #[cfg(test)]
 mod tests;
 
 use std::fmt::{self, Display, Formatter};
 
 use seedlog::time::Instant;
+use seedlog_sim_judge::trial::{End, Finished};
 
-use self::log::LoggedError;
-pub use self::log::{application_error, count_error, has_log_level, reports_error};
 pub use self::project::Project;
 pub use self::servers::{failed_login, instance_conflict, unused_dependency};
 use self::step::Given;
 pub use self::step::{Setting, Step};
-use self::symptom::Symptom;
+use crate::logged_error::symptom::Symptom;
+use crate::logged_error::{self, LoggedError};
 use crate::secrets::{Redact, Secrets};
 use crate::spec::Test;
-use crate::trial::{End, Finished};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -105,7 +102,7 @@ fn errors_since(run: &Finished, start: Instant) -> Vec<LoggedError> {
     let notes = run.log.iter().filter(|note| note.at >= start && !note.process.is_empty());
     let mut notes = Vec::from_iter(notes);
     notes.sort_by_key(|note| &note.process);
-    log::errors(&Vec::from_iter(notes.iter().map(|note| note.message.as_str())))
+    logged_error::errors(&Vec::from_iter(notes.iter().map(|note| note.message.as_str())))
 }
 
 /// Returns the number of lines in which the application rejects an input.
@@ -120,7 +117,7 @@ impl Obstacle {
     pub(crate) fn of(test: &Test, run: &Finished, failure: Failure, project: &Project) -> Obstacle {
         // An application that has started has got over its earlier errors.
         let start = run.history.inputs.first().map_or(Instant::ZERO, |first| first.written);
-        let error = log::main_error(&errors_since(run, start));
+        let error = logged_error::main_error(&errors_since(run, start));
         let facts = Facts { test, run, project, given: Given::of(test), error };
         let error = facts.error.as_ref().map(LoggedError::quotation);
         if let Some(obstacle) = facts.failed_connection() {

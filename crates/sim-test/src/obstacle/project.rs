@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::symptom::variables;
+use crate::logged_error::symptom::variables;
 use crate::text::is_listed;
 
 /// The words in the name of a variable that show its server, by the placeholder of the server.

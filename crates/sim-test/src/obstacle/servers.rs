@@ -1,16 +1,16 @@
 //! The rules about addresses, ports, variables and dependencies.
 
 use seedlog_logins::LoginFailure;
+use seedlog_sim_judge::trial::{End, Finished};
 use seedlog_sim_judge::trial::{FailedLogin, LoginProblem};
 use seedlog_stores::{PRODUCTS, Product};
 
 use super::project::placeholder;
-use super::symptom::{Symptom, ports, variables};
 use super::{Advice, Facts, Given, Obstacle, ObstacleKind, Setting, Step};
 use crate::history::ConnectionOutcome;
+use crate::logged_error::symptom::{Symptom, ports, variables};
 use crate::network::{ConnectionAttempt, ServerKind};
 use crate::spec::{Test, Transport};
-use crate::trial::{End, Finished};
 
 /// A dependency that got no call for the inputs, so that no fault can be placed there.
 #[derive(Debug, thiserror::Error)]

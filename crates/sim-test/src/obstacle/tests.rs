@@ -2,6 +2,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::history::{History, Partition, Submission, Trace};
+use crate::logged_error::application_error;
 use crate::spec::tests::{spec, test_of};
 use crate::trial::{Note, Observations};
 

@@ -7,7 +7,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::environment::REGISTRY_VARIABLES;
-use super::{COMMAND_TIMEOUT, Launch, Log, POLL_INTERVAL, ProcessError, Workspace, shell};
+use super::{COMMAND_TIMEOUT, Launch, Log, POLL_INTERVAL, ProcessError, Workspace};
+use crate::shell;
 use crate::spec::Test;
 
 const MAX_LINE: u64 = 1 << 20;

@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use seedlog_isolation::{Container, Network};
 
-use super::{ProcessError, replace_file, shell};
+use super::{ProcessError, replace_file};
 use crate::secrets::VARIABLE_PREFIX;
+use crate::shell::{self, variable};
 use crate::spec::{Deployment, Test, Transport};
 
 /// The variables that get the address of the cluster. A more specific Spring property overrides a
@@ -271,16 +272,6 @@ pub fn preset_variables(test: &Test) -> Vec<&'static str> {
     let of_stores = test.products().flat_map(|product| product.variables);
     names.extend(of_stores.flat_map(|variable| variable.names));
     names
-}
-
-/// Returns the value of a placeholder of the form `env:NAME`.
-pub(super) fn variable(name: &str) -> Option<String> {
-    std::env::var(name.strip_prefix("env:")?).ok()
-}
-
-/// Replaces each `{env:NAME}` in the value of an option.
-pub fn with_variables(text: &str) -> String {
-    shell::fill(text, false, &variable)
 }
 
 /// Returns whether Spring binds a variable to the same property as one of [`BOOTSTRAP_VARIABLES`],

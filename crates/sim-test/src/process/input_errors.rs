@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::obstacle::{has_log_level, reports_error};
+use crate::logged_error::{has_log_level, reports_error};
 use seedlog_sim_judge::tokens::{Finder, may_have_token};
 
 /// Errors matter at the first inputs.

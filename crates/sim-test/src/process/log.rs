@@ -10,7 +10,7 @@ use seedlog_clock::Clock;
 
 use super::{InputErrors, lock};
 use crate::history::ErrorCounts;
-use crate::obstacle::{application_error, count_error};
+use crate::logged_error::{application_error, count_error};
 use crate::secrets::{Redacted, Secrets};
 
 /// A log keeps its start, which shows the configuration, and its end, which shows the failure.

@@ -11,7 +11,6 @@ mod input_errors;
 mod log;
 mod overlay;
 pub mod port;
-pub mod shell;
 mod socket_thread;
 mod sockets;
 mod stop_signal;
@@ -39,7 +38,7 @@ pub use self::addresses::{Endpoint, Host};
 use self::descendants::Tracker;
 pub use self::descendants::{is_internal_file, other_server};
 pub use self::dialog::{Dialog, DialogError};
-pub use self::environment::{InImage, Parameters, preset_variables, with_variables};
+pub use self::environment::{InImage, Parameters, preset_variables};
 use self::error::CommandFailure;
 pub use self::error::ProcessError;
 pub use self::group::Group;
@@ -48,6 +47,7 @@ pub use self::log::Log;
 pub use self::socket_thread::SocketThread;
 pub use self::sockets::{Peer, SocketWatcher, client_user};
 pub use self::user_postgres::{DirectAddress, UserPostgres, inherited_variables};
+use crate::shell;
 use crate::spec::Test;
 
 /// Cleans up when its input ends, which also happens when this process is killed. The last line
@@ -200,7 +200,7 @@ impl Workspace {
     fn start(&self, launch: &Launch<'_>, test: &Test) -> Result<Group<'_>, ProcessError> {
         let value_of = |name: &str| match launch.parameters {
             Some(parameters) => parameters.value_of(name),
-            None => environment::variable(name),
+            None => shell::variable(name),
         };
         let fill = |word: &str| shell::fill(word, launch.is_script, &value_of);
         let image = launch.parameters.and_then(|parameters| parameters.image.as_ref());

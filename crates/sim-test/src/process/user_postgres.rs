@@ -6,8 +6,9 @@ use std::net::SocketAddr;
 use seedlog_postgres::Address;
 use seedlog_stores::POSTGRES;
 
+use super::Peer;
 use super::addresses::{Edit, Endpoint, Form, Host, Mention, POSTGRES_PORT, mentions};
-use super::{Peer, with_variables};
+use crate::shell::with_variables;
 use crate::spec::{Test, is_url};
 
 type Variables = BTreeMap<String, String>;

@@ -5,12 +5,30 @@ use std::cell::RefCell;
 use super::discover::{Discovered, discover};
 use super::{Console, SearchError, advice, fallback, scheduler, with_context};
 use crate::clock::ClockKind;
-use crate::discovery::Discovery;
+use crate::discovery::{FirstRun, TopicChoice};
 use crate::obstacle::{Failure, Obstacle};
 use crate::process::preset_variables;
 use crate::report::Effects;
 use crate::spec::Test;
 use crate::trial::{Context, End, run_without_faults};
+
+/// What a few short runs without faults have shown.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Discovery {
+    /// The run from which the topics were chosen.
+    pub run: FirstRun,
+    pub topics: TopicChoice,
+    pub starts: usize,
+    /// Why the inputs have no outputs that a test could judge, and the next step.
+    pub obstacle: Option<Obstacle>,
+    /// The same as text.
+    pub failure: Option<String>,
+    /// What the first input of each topic has caused.
+    pub effects: Effects,
+    /// The variables that the test sets by itself.
+    pub preset_variables: Vec<&'static str>,
+}
 
 /// Why the application could not be run.
 #[derive(Debug, thiserror::Error)]

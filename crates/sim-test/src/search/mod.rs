@@ -49,13 +49,13 @@ pub use accept::is_acceptable;
 pub use confirm::{Suspect, suspects};
 pub use error::SearchError;
 use fallback::Fallback;
-pub use first_run::{FirstRunError, first_run, image_variables, try_inputs};
+pub use first_run::{Discovery, FirstRunError, first_run, image_variables, try_inputs};
 pub use measure::{Measurement, measure};
 use monitor::Monitor;
 pub use monitor::Times;
 pub use results::{BaselineSource, Finding, Reruns, Results, Topics, Undecided};
 use scheduler::Jobs;
-pub use scope::{SkippableNames, Skipped, cause_hint, skippable_names};
+pub use scope::Skipped;
 
 /// Without `--budget`, how long a test may take for its essential faults.
 const MAX_ESSENTIAL_TIME: Duration = Duration::from_secs(20 * 60);

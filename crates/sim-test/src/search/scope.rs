@@ -1,6 +1,5 @@
 //! Decides which faults a test has, and which of the absent ones keep it from holding.
 
-use seedlog::config::suggestion;
 use strum::VariantArray as _;
 
 use super::Search;
@@ -11,10 +10,9 @@ use crate::diagnosis::Cause;
 use crate::fault::{Action, Class};
 use crate::obstacle::instance_conflict;
 use crate::plan::{Plan, Scope};
+use crate::spec::{LONG_FAULTS, cause_hint, known_causes};
 use crate::trial::silent_member;
 
-/// The name for `--skip` of all faults that last for minutes.
-const LONG_FAULTS: &str = "long-faults";
 /// The classes that have faults at commits.
 const AT_COMMITS: [Class; 3] = [Class::Crashes, Class::Errors, Class::Outages];
 const DEFAULT_BROKERS: u32 = 3;
@@ -33,43 +31,6 @@ pub struct Skipped {
     actions: Vec<Action>,
     pub causes: Vec<Cause>,
     pub long_faults: bool,
-}
-
-/// The faults and the causes that `--skip` takes.
-#[derive(Debug)]
-#[non_exhaustive]
-pub struct SkippableNames {
-    pub faults: Vec<&'static str>,
-    pub causes: Vec<&'static str>,
-}
-
-#[must_use]
-pub fn skippable_names() -> SkippableNames {
-    SkippableNames {
-        faults: Action::VARIANTS.iter().map(|action| action.name()).chain([LONG_FAULTS]).collect(),
-        causes: known_causes().iter().map(|cause| cause.id()).collect(),
-    }
-}
-
-/// Says what to write instead of an unknown name.
-pub fn cause_hint(name: &str, known: &[&str]) -> String {
-    if Cause::OF_CONTAINERS.iter().any(|cause| cause.id() == name) {
-        return "a single trial cannot show it, so use the cause in the report's accept entry"
-            .into();
-    }
-    suggestion(name, known)
-}
-
-fn known_causes() -> Vec<Cause> {
-    let groups = [
-        Cause::OF_APPLICATIONS,
-        Cause::OF_CALLS,
-        Cause::OF_LONG_WAITS,
-        Cause::OF_PRODUCTION,
-        Cause::OF_STORES,
-        Cause::OF_ORDERING,
-    ];
-    groups.concat().into_iter().filter(|cause| *cause != Cause::Unknown).collect()
 }
 
 impl Skipped {

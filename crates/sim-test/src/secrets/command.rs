@@ -6,7 +6,7 @@ use std::ops::Range;
 use super::names::{Sensitivity, is_public_value};
 use super::text::{self, Source, Span, is_in_name};
 use super::{HIDDEN, Secret, in_environment};
-use crate::process::shell::{self, Character, Role};
+use crate::shell::{self, Character, Role};
 use crate::text::is_listed;
 
 /// Stands for each character of a placeholder, and for the `$` of a shell's expansion.

@@ -6,11 +6,10 @@ use seedlog::config::suggestion;
 use serde::{Deserialize, Serialize, Serializer};
 use strum::VariantArray as _;
 
-use super::one_or_many;
+use super::{cause_hint, one_or_many, skippable_names};
 use crate::code::Place;
 use crate::diagnosis::{AffectedInput, Cause, Diagnosis};
 use crate::fault::{Action, Class, Fault, main_fault};
-use crate::search::{cause_hint, skippable_names};
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]

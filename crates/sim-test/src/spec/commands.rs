@@ -14,11 +14,10 @@ use super::{ContainerOptions, Process, SearchOptions, SetupJob, Spec, Test, dote
 use crate::claim::Kind;
 use crate::clock::Schedule;
 use crate::fault::Fault;
-use crate::process::shell::{self, Quote};
-use crate::process::with_variables;
 use crate::secrets::{
     self, Found, Redact, Redacted, Scanner, Secret, Secrets, Syntax, VARIABLE_PREFIX, Variables,
 };
+use crate::shell::{self, Quote, with_variables};
 
 const PASSWORD_PREFIX: &str = "--password=";
 

@@ -10,8 +10,7 @@ use super::error::{AddressError, RouteError, SpecError};
 use super::{Spec, Test, is_name};
 use crate::call::TableName;
 use crate::history::Name;
-use crate::process::shell::PLACEHOLDERS;
-use crate::process::with_variables;
+use crate::shell::{PLACEHOLDERS, with_variables};
 
 /// The failure of a route that has a result for each item, instead of a fixed body.
 pub const BULK_FAILURE: &str = "elasticsearch";

@@ -10,8 +10,8 @@ use seedlog_sim_cluster::scenario::text::decoded;
 
 use super::error::SpecError;
 use super::{SearchOptions, Spec, stores};
-use crate::process::shell::{PLACEHOLDERS, placeholder};
 use crate::secrets::Variables;
+use crate::shell::{PLACEHOLDERS, placeholder};
 
 const MAX_TEMPLATE: u64 = 1 << 20;
 /// A rendered file is also written without such an extension.

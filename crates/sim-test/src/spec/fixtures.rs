@@ -9,10 +9,15 @@ use seedlog::ids::TopicName;
 use seedlog_schemas::Registry;
 
 use super::{SearchOptions, Spec, SpecError, Test, add_topic};
-use crate::inputs::Header;
 
 /// A cluster without any topic would get a default one, which the command may want to create.
 const UNUSED_TOPIC: &str = "seedlog-setup";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Header<T> {
+    pub name: String,
+    pub value: Option<T>,
+}
 
 #[derive(Clone, Debug)]
 pub struct StoredRecord {

@@ -20,6 +20,7 @@ mod judging;
 mod liveness;
 mod name;
 mod options;
+mod skip;
 mod steps;
 mod stores;
 #[cfg(test)]
@@ -47,7 +48,7 @@ pub use self::container::{ContainerOptions, InvalidContainer, SetupJob, Volume, 
 pub use self::dependency::{BULK_FAILURE, Backend, Effect, Route, Service, is_url, resolve};
 use self::environment::ConfigTemplate;
 pub use self::error::{AddressError, SpecError};
-pub use self::fixtures::{Fixtures, StoredRecord, StoredTopic};
+pub use self::fixtures::{Fixtures, Header, StoredRecord, StoredTopic};
 use self::format::TopicFile;
 pub use self::format::{Format, Framing, Transport};
 pub use self::hosts::{Host, HostTarget};
@@ -57,6 +58,7 @@ pub use self::liveness::Liveness;
 use self::name::{is_name, name_of};
 use self::options::one_or_many;
 pub use self::options::{Process, SearchOptions, Spec};
+pub use self::skip::{LONG_FAULTS, SkippableNames, cause_hint, known_causes, skippable_names};
 pub use self::steps::{EntityStep, Sequence, StepAction};
 pub use self::stores::{StoreChoice, StoreOption};
 use crate::claim::{Claim, Kind};

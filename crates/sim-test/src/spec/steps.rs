@@ -13,7 +13,7 @@ use super::{
     one_or_many,
 };
 use crate::history::{Slot, Steps};
-use crate::process::shell::PLACEHOLDERS;
+use crate::shell::PLACEHOLDERS;
 
 const MAX_COPIES: usize = 16;
 const MAX_STEPS: usize = 100;

@@ -8,9 +8,8 @@ use seedlog_stores::{POSTGRES, Product};
 use super::Context;
 use crate::history::{DirectServer, HostPort};
 use crate::network::{exemption, is_log_socket, is_system_socket};
-use crate::process::{
-    Endpoint, Host, Peer, UserPostgres, inherited_variables, lock, other_server, with_variables,
-};
+use crate::process::{Endpoint, Host, Peer, UserPostgres, inherited_variables, lock, other_server};
+use crate::shell::with_variables;
 use crate::spec::{Backend, Service};
 use crate::trial::error::UserServer;
 

@@ -1,8 +1,10 @@
 //! Picks the application's own error from its log, in any language and also from JSON.
 
+pub mod symptom;
+
 use serde_json::{Map, Value};
 
-use super::symptom::Symptom;
+use self::symptom::Symptom;
 use crate::history::ErrorCounts;
 use crate::rules::fields::EMPTY_VALUES;
 

@@ -153,3 +153,13 @@ pub fn quoted(value: &str, quote: Quote) -> String {
         }
     }
 }
+
+/// Returns the value of a placeholder of the form `env:NAME`.
+pub fn variable(name: &str) -> Option<String> {
+    std::env::var(name.strip_prefix("env:")?).ok()
+}
+
+/// Replaces each `{env:NAME}` in the value of an option.
+pub fn with_variables(text: &str) -> String {
+    fill(text, false, &variable)
+}
