@@ -4,11 +4,10 @@ use std::io;
 use std::path::PathBuf;
 
 use crate::client::{Error, code};
-use crate::programs::VARIABLE;
 use crate::scope::Refusal;
 use crate::script::ScriptError;
-use crate::server::MIN_VERSION;
 use crate::url::UrlError;
+use crate::{MIN_VERSION, VARIABLE};
 
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {

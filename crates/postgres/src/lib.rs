@@ -60,3 +60,7 @@ pub use session::{QueryError, ResultColumn, ResultSet, SqlSession, ValueKind};
 
 /// Starts the name of each database that a test creates.
 const PREFIX: &str = "seedlog_test_";
+/// Names the directory with the programs of a private server.
+const VARIABLE: &str = "SEEDLOG_POSTGRES_BIN";
+/// The oldest major version that is supported.
+const MIN_VERSION: usize = 13;

@@ -7,10 +7,10 @@ use std::{env, fs};
 
 use nix::unistd::{User, geteuid};
 
+use crate::VARIABLE;
 use crate::client::Error;
 use crate::error::ServerError;
 
-pub const VARIABLE: &str = "SEEDLOG_POSTGRES_BIN";
 /// The directories of the common packages, without the version at the end.
 const PREFIXES: [&str; 7] = [
     "/usr/lib/postgresql/",

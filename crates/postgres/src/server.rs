@@ -21,9 +21,8 @@ use crate::run::Run;
 use crate::scope::{Policy, Scope};
 use crate::snapshot::Snapshot;
 use crate::url::{Url, UrlError};
-use crate::{PREFIX, directory, script};
+use crate::{MIN_VERSION, PREFIX, directory, script};
 
-pub const MIN_VERSION: usize = 13;
 /// The first version in which `CREATE DATABASE` has the `STRATEGY` option.
 const STRATEGY_VERSION: usize = 15;
 /// Returns the major version, and the number of connections that the role can still open.
