@@ -8,6 +8,8 @@ use crate::text::{inert, regex};
 
 /// The start of a value that the user has to complete.
 pub const MARK: &str = "EDIT_ME";
+pub const ENV: &str = "[test.env]";
+pub const HOSTS: &str = "[test.hosts]";
 const WIDTH: usize = 100;
 
 pub struct Line {

@@ -47,7 +47,7 @@ impl File {
     }
 
     pub fn has_extension(&self, list: &str) -> bool {
-        self.name().rsplit_once('.').is_some_and(|parts| is_listed(parts.1, list))
+        self.name().rsplit_once('.').is_some_and(|parts| is_listed(list, parts.1))
     }
 
     pub fn is_test(&self) -> bool {
@@ -85,7 +85,7 @@ impl Repository {
 
     /// Returns whether the application's code or build file has one of these texts.
     pub fn uses(&self, texts: &[&str]) -> bool {
-        let build_files = self.own_files().filter(|file| is_listed(file.name(), BUILD_FILES));
+        let build_files = self.own_files().filter(|file| is_listed(BUILD_FILES, file.name()));
         build_files
             .chain(self.own_code())
             .any(|file| texts.iter().any(|text| file.text.contains(text)))

@@ -23,9 +23,9 @@ fn name_of(path: &Path) -> &str {
 fn is_useful(path: &Path) -> bool {
     let name = name_of(path);
     let extension = name.rsplit_once('.').map_or("", |parts| parts.1);
-    (is_listed(extension, CODE)
-        || is_listed(extension, DATA)
-        || is_listed(name, BUILD_FILES)
+    (is_listed(CODE, extension)
+        || is_listed(DATA, extension)
+        || is_listed(BUILD_FILES, name)
         || name.split(['.', '-', '_']).any(|part| part == "env"))
         && path.metadata().is_ok_and(|metadata| metadata.len() <= MAX_FILE_BYTES)
 }
@@ -34,7 +34,7 @@ fn is_useful(path: &Path) -> bool {
 fn list(directory: &Path) -> Vec<PathBuf> {
     let mut walk = WalkBuilder::new(directory);
     walk.hidden(false).git_global(false).require_git(false).sort_by_file_name(Ord::cmp);
-    walk.filter_entry(|entry| !is_listed(name_of(entry.path()), SKIPPED));
+    walk.filter_entry(|entry| !is_listed(SKIPPED, name_of(entry.path())));
     let entries = walk.build().take(MAX_ENTRIES).flatten();
     let files = entries.filter(|entry| entry.file_type().is_some_and(|kind| kind.is_file()));
     files.map(ignore::DirEntry::into_path).filter(|path| is_useful(path)).collect()
@@ -56,7 +56,7 @@ fn program_name(path: &Path) -> String {
 
 /// Returns the directory with the sources of the programs in a command.
 fn home<'a>(current: &'a Path, programs: &'a [PathBuf], paths: &'a [PathBuf]) -> &'a Path {
-    let build_files = paths.iter().filter(|path| is_listed(name_of(path), BUILD_FILES));
+    let build_files = paths.iter().filter(|path| is_listed(BUILD_FILES, name_of(path)));
     let modules: Vec<&Path> = build_files.filter_map(|path| path.parent()).collect();
     let mut parents = programs.iter().rev().flat_map(|program| program.ancestors());
     let enclosing = parents.find(|parent| modules.contains(parent) && !current.starts_with(parent));

@@ -21,7 +21,7 @@ pub fn public_value(name: &str, value: &str) -> String {
         value.into()
     } else if !is_credential(name)
         || value.contains("LoginModule")
-        || is_listed(value, "true false")
+        || is_listed("true false", value)
     {
         SecretDetector::replace_inside(value, LOGIN)
     } else if has_word(name, "jwt signing") {

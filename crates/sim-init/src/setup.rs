@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use seedlog_sim_test::{ConnectionAttempt, ConnectionOutcome, FirstRun, ServerKind};
 
 use crate::compose::{Project, Values};
-use crate::draft::{Draft, Table};
+use crate::draft::{Draft, ENV, HOSTS, Table};
 use crate::hints::environment;
 use crate::hints::migrations::{self, Dialect, Script};
 use crate::hints::spring::Spring;
@@ -15,8 +15,6 @@ use crate::repository::Repository;
 use crate::syntax::Settings;
 use crate::text::{capture, distinct, has_word, is_listed, letters, regex};
 
-pub const ENV: &str = "[test.env]";
-pub const HOSTS: &str = "[test.hosts]";
 const CONFIG_STUB: &str = "config-server";
 const EMPTY_CONFIG: &str = r#"{"name":"test","propertySources":[{"name":"test","source":{}}]}"#;
 const MAX_STUBS: usize = 12;
@@ -261,7 +259,7 @@ impl<'a> Setup<'a> {
         let mut name = regex!(r"[^\w-]").replace_all(name, "-").into_owned();
         let reserved = "bootstrap broker registry dir instance inputs http kafka ignore \
              postgres mysql mongodb redis s3";
-        if is_listed(&name, reserved) || self.stubs.values().any(|known| *known == name) {
+        if is_listed(reserved, &name) || self.stubs.values().any(|known| *known == name) {
             name = format!("api-{}", self.stubs.len() + 1);
         }
         if name == CONFIG_STUB {

@@ -1,6 +1,7 @@
 //! Searches names and source code.
 
 use regex_lite::{Captures, Regex};
+pub use seedlog_sim_judge::text::{contains_any, is_listed};
 
 /// A regular expression that is compiled once. Its parts are concatenated.
 macro_rules! regex {
@@ -44,21 +45,12 @@ pub fn letters(name: &str) -> String {
     name.chars().filter(char::is_ascii_alphanumeric).collect::<String>().to_lowercase()
 }
 
-/// Returns whether a word is in a list with spaces between its items.
-pub fn is_listed(word: &str, list: &str) -> bool {
-    list.split(' ').any(|item| item == word)
-}
-
 pub fn has_word(name: &str, list: &str) -> bool {
-    words(name).iter().any(|word| is_listed(word, list))
+    words(name).iter().any(|word| is_listed(list, word))
 }
 
 pub fn ends_with_word(name: &str, list: &str) -> bool {
-    words(name).last().is_some_and(|word| is_listed(word, list))
-}
-
-pub fn contains_any(text: &str, list: &str) -> bool {
-    list.split(' ').any(|part| text.contains(part))
+    words(name).last().is_some_and(|word| is_listed(list, word))
 }
 
 /// Counts the distinctive words of a name that occur in a text, in the singular or the plural.
@@ -66,7 +58,7 @@ pub fn shared_words(name: &str, text: &str) -> usize {
     let common = "topic topics event events kafka api service post get put token";
     let text = text.to_lowercase();
     let mut words = words(name);
-    words.retain(|word| word.len() > 2 && !is_listed(word, common));
+    words.retain(|word| word.len() > 2 && !is_listed(common, word));
     words.iter().filter(|word| text.contains(word.strip_suffix(['s', 'd']).unwrap_or(word))).count()
 }
 

@@ -26,7 +26,7 @@ impl Role {
     pub fn of(service: &Service) -> Option<Role> {
         let reference = service.image.as_ref()?.split('@').next()?;
         let name = reference.rsplit('/').next()?.split(':').next()?;
-        IMAGES.into_iter().find(|(_, names)| is_listed(name, names)).map(|(role, _)| role)
+        IMAGES.into_iter().find(|(_, names)| is_listed(names, name)).map(|(role, _)| role)
     }
 
     pub const fn is_store(self) -> bool {

@@ -16,8 +16,7 @@ use self::infrastructure::Role;
 use self::model::Volume;
 pub use self::model::{ComposeError, Model};
 pub use self::values::Values;
-use crate::draft::{Draft, Table};
-use crate::setup::HOSTS;
+use crate::draft::{Draft, HOSTS, Table};
 use crate::text::regex;
 
 const COMPLETED: &str = "service_completed_successfully";

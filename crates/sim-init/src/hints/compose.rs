@@ -38,7 +38,7 @@ impl Service<'_> {
             && (repository.resolve(self.file, context) == repository.home
                 || (!dockerfile.is_empty() && directory == repository.home));
         let has_name = repository.names.iter().any(|name| letters(name) == letters(&self.name))
-            && !is_listed(&self.name, "kafka postgres mysql redis mongodb");
+            && !is_listed("kafka postgres mysql redis mongodb", &self.name);
         if !is_built_here && !has_name {
             return 0;
         }

@@ -45,7 +45,7 @@ fn is_forward(file: &File) -> bool {
 /// Returns the directory of a series. Prisma and Diesel have a subdirectory for each migration.
 fn series_of(file: &File) -> &Path {
     let parent = file.directory().parent();
-    parent.filter(|_| is_listed(file.stem(), "migration up")).unwrap_or(file.directory())
+    parent.filter(|_| is_listed("migration up", file.stem())).unwrap_or(file.directory())
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]

@@ -21,7 +21,7 @@ impl Spring {
         let files = repository.own_files().filter(|file| file.has_extension(EXTENSIONS));
         let mut files: Vec<&File> = files.collect();
         files.reverse();
-        let is_main = |file: &&&File| is_listed(file.stem(), "application bootstrap");
+        let is_main = |file: &&&File| is_listed("application bootstrap", file.stem());
         files.iter().filter(is_main).for_each(|file| spring.add(file, ""));
         let given = capture(regex!(r"(?i)spring.profiles.active=([\w,-]+)"), arguments);
         let profiles = given.map(str::to_owned).or_else(|| spring.get("spring.profiles.active"));

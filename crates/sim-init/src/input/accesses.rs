@@ -46,9 +46,9 @@ impl<'a> Reader<'a> {
                 && let Some(found) = regex!(r"^\??\.(\w+)").captures(rest)
             {
                 rest = after(&found, rest);
-                if is_listed(&found[1], LIST_MEMBERS) && !path.is_empty() {
+                if is_listed(LIST_MEMBERS, &found[1]) && !path.is_empty() {
                     path.push("0");
-                } else if !rest.starts_with('(') && !is_listed(&found[1], "length offset headers") {
+                } else if !rest.starts_with('(') && !is_listed("length offset headers", &found[1]) {
                     path.push(group(&found, 1));
                 }
             } else {
@@ -150,7 +150,7 @@ pub fn compared_values<'a>(
 fn constant<'a>(repository: &'a Repository, operand: &'a str) -> Option<&'a str> {
     if operand.starts_with(['"', '\'']) {
         return Some(operand.trim_matches(['"', '\'']))
-            .filter(|text| !is_listed(text, "string object"));
+            .filter(|text| !is_listed("string object", text));
     }
     let name = operand.rsplit('.').next().filter(|name| name.starts_with(char::is_uppercase))?;
     let definition = regex!(r#"^(?: +\w+)? *[=:] *["']([\w.:-]+)["']"#);

@@ -254,7 +254,7 @@ fn by_name(name: &str) -> Shape {
         Shape::Integer
     } else if has_word(name, "is has enabled active success approved valid available ok") {
         Shape::Fixed("true".into())
-    } else if is_listed(name, "items products lines tags") {
+    } else if is_listed("items products lines tags", name) {
         Shape::list(Shape::Text)
     } else {
         Shape::Text

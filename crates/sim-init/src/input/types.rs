@@ -259,7 +259,7 @@ impl<'a> Types<'a> {
         );
         let wrapper = regex!(r"(?s)^(?:Option|Optional|Annotated|Mapped|Union)[<\[](.+)[>\]]");
         let inner_parents = [parents, &[""]].concat();
-        if parents.len() > 2 * MAX_DEPTH || is_listed(type_name, "[]byte byte[]") {
+        if parents.len() > 2 * MAX_DEPTH || is_listed("[]byte byte[]", type_name) {
             return Shape::Fixed("null".into());
         } else if let Some(item) = capture(list, type_name) {
             return Shape::list(self.resolve(item, owner, &inner_parents));
@@ -296,8 +296,8 @@ pub fn tables(text: &str) -> Vec<Field> {
         for line in split_outside(until_closed(after(&table, text)), ",") {
             if let Some(column) = regex!(r#"(?m)^\s*["`]?(\w+)["`]?\s+(\w+)"#).captures(line)
                 && !is_listed(
-                    &column[1].to_lowercase(),
                     "primary foreign unique constraint key index",
+                    &column[1].to_lowercase(),
                 )
             {
                 let shape = Shape::of_type(&column[2]).unwrap_or(Shape::Unknown);

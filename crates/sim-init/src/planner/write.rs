@@ -3,12 +3,11 @@
 use seedlog_sim_test::{ConnectionAttempt, Question};
 
 use super::Planner;
-use crate::draft::{Draft, Line, Table, key_text};
+use crate::draft::{Draft, ENV, HOSTS, Line, Table, key_text};
 use crate::feed::{Attempt, COUNT, Feed, Outputs, Proposal};
 use crate::input::Encoding;
 use crate::log::Log;
 use crate::options::Options;
-use crate::setup::{ENV, HOSTS};
 
 /// Returns where a new file with some name goes.
 type PathFor<'a> = &'a dyn Fn(&str) -> String;
