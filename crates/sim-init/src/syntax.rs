@@ -62,17 +62,14 @@ fn yaml(text: &str) -> Vec<Value> {
     open.pop().unwrap_or_default()
 }
 
+/// A key of the mapping itself overrides those of `<<`, where the first one counts.
 fn mapping(keys_and_values: &[Value]) -> Value {
     let mut members = Map::new();
     for [key, value] in keys_and_values.as_chunks().0 {
         if key == "<<" {
-            members.extend(
-                items(value)
-                    .iter()
-                    .filter_map(Value::as_object)
-                    .flatten()
-                    .map(|(name, inherited)| (name.clone(), inherited.clone())),
-            );
+            for (name, inherited) in items(value).iter().filter_map(Value::as_object).flatten() {
+                members.entry(name).or_insert_with(|| inherited.clone());
+            }
         } else {
             members.insert(text_of(key), value.clone());
         }

@@ -16,6 +16,7 @@ use crate::planner::Planner;
 use crate::repository::{File, Repository};
 use crate::secrets;
 use crate::setup::Context;
+use crate::syntax::documents;
 
 /// Each file starts with a line such as `== main.go`.
 pub fn repository(text: &str) -> Repository {
@@ -214,6 +215,12 @@ fn variables_come_without_their_secrets() {
         lines.join(" "),
         "COPY=test DB=postgres://me:test@db/shop DB_PASSWORD=test IN_TOPIC=in-topic MODE=quick"
     );
+}
+
+#[test]
+fn merged_keys_of_yaml_do_not_override_others() {
+    let text = "a: &a {x: 1, y: 1}\nb: &b {y: 2, z: 2}\nc:\n  x: 3\n  <<: [*a, *b]\n";
+    assert_eq!(documents(text)[0]["c"], serde_json::json!({"x": 3, "y": 1, "z": 2}));
 }
 
 #[test]
