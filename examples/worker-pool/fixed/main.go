@@ -5,6 +5,8 @@ package main
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"log"
 	"math/rand/v2"
 	"os"
@@ -30,9 +32,8 @@ func (p pool) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerG
 		marked.Add(1)
 		last = marked
 		workers.Go(func() {
-			time.Sleep(rand.N(100 * time.Millisecond)) // Stands in for rendering.
 			_, _, err := p.producer.SendMessage(&sarama.ProducerMessage{
-				Topic: "thumbnails", Value: sarama.ByteEncoder(message.Value)})
+				Topic: "thumbnails", Value: render(message.Value)})
 			check(err)
 			<-slots
 			previous.Wait()
@@ -42,6 +43,14 @@ func (p pool) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerG
 	}
 	workers.Wait()
 	return nil
+}
+
+// render returns the record that describes the thumbnail of an upload.
+func render(value []byte) sarama.Encoder {
+	var upload struct{ ID string }
+	check(json.Unmarshal(value, &upload))
+	time.Sleep(rand.N(100 * time.Millisecond)) // Stands in for rendering.
+	return sarama.StringEncoder(fmt.Sprintf(`{"upload":%q,"width":128}`, upload.ID))
 }
 
 func main() {
