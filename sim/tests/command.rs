@@ -206,6 +206,31 @@ fn run_and_replay_print_codes_and_counters_only_with_verbose() {
 }
 
 #[test]
+fn a_run_that_held_reads_as_a_pass_and_keeps_its_errors() {
+    let run = "run scenarios/broker_failover.toml --seed 42";
+    let (code, text) = sim(run, &[], &[]);
+    let passed = text.lines().nth(2).unwrap_or_default();
+    assert!(code == 0 && passed.starts_with("passed ") && passed.contains("lost = 0"), "{text}");
+    let (result, allowed) = text.split_once("\n\n").expect("the report has a second part");
+    for label in ["failed", "blocked", "min-isr"] {
+        assert!(has_row(allowed, label) && !has_row(result, label), "{label}: {text}");
+    }
+    assert!(!has_row(&text, "mitigation") && text.contains("\nThe run passed."), "{text}");
+    assert!(has_row(&sim(run, &["--verbose"], &[]).1, "mitigation"));
+    let violated = sim(run, &["--set", "claims.failed=0"], &[]).1;
+    assert!(has_row(&violated, "mitigation") && !violated.contains("passed"), "{violated}");
+}
+
+#[test]
+fn an_allowed_loss_stays_near_the_verdict() {
+    let run = "run scenarios/incidents/new_partitions.toml --set claims.skipped=9999";
+    let (code, text) = sim(run, &[], &[]);
+    let result = text.split("\n\n").next().unwrap_or_default();
+    assert!(code == 0 && has_row(result, "skipped"), "{text}");
+    assert!(result.contains("\nmitigation  optional, "), "{text}");
+}
+
+#[test]
 fn a_violation_is_described_in_words_and_ends_with_the_command_that_reproduces_it() {
     let run = "run scenarios/zoo/truncate-to-hw.toml --seed 1";
     for flags in [&[][..], &["--verbose"], &["--trace"]] {

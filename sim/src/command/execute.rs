@@ -11,8 +11,8 @@ pub use seedlog_sim_run::execute::*;
 use super::cli::{RunArgs, RunSelector};
 use super::error::{CommandError, RecordingError};
 use super::output::{CommandReport, FileError, Output};
-use super::print;
 use super::progress::finish_with_bar;
+use super::{held, print};
 use crate::run::{Recording, Run};
 use crate::scenario::starter::read_scenario;
 use crate::scenario::text::read_file;
@@ -99,7 +99,7 @@ pub fn command(args: &RunArgs) -> Result<u8, CommandError> {
     } else if args.verbose {
         print::in_full(&report, &around(again(), &report))
     } else {
-        print::report(&report, &around(again(), &report))
+        held::report(&report, &scenario.claims, &around(again(), &report))
     };
     let output = Output { json: args.json, ..Output::default() };
     Ok(output.write(CommandReport::new(report.verdict, text, report.json()))?)

@@ -11,6 +11,7 @@ mod error;
 mod execute;
 mod explain;
 mod fork;
+mod held;
 mod help;
 mod init;
 mod log;

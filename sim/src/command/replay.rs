@@ -5,7 +5,7 @@ pub use seedlog_sim_run::replay::{Replayed, replay};
 
 use super::cli::ReplayArgs;
 use super::error::{CommandError, RecordingError};
-use super::{execute, node, print, serve};
+use super::{execute, held, node, print, serve};
 use crate::run::{Recording, Run};
 use crate::scenario::text::read_file;
 
@@ -65,8 +65,14 @@ pub fn command(args: &ReplayArgs) -> Result<u8, CommandError> {
             eprintln!("sim: {note}");
         }
     } else {
-        let format = if args.verbose { print::in_full } else { print::report };
-        let text = format(report, &execute::around(make()?, report));
+        let run = make()?;
+        let claims = run.scenario.claims.clone();
+        let timeline = execute::around(run, report);
+        let text = if args.verbose {
+            print::in_full(report, &timeline)
+        } else {
+            held::report(report, &claims, &timeline)
+        };
         print::out(&format!("{text}{note}\n"));
     }
     Ok(code)

@@ -1,0 +1,68 @@
+//! Formats the report of `sim run` and `sim replay`, so that a run that held reads as a pass.
+
+use super::print::{self, row};
+use crate::delivery::{Note, Statement};
+use crate::run::{Report, Verdict};
+use crate::scenario::claims::{Claim, ClaimKind};
+
+/// The number of lines in a report up to its verdict.
+const HEADING_LINES: usize = 2;
+
+/// Formats the default report of a run with these claims.
+///
+/// If the run held, its failed sends and delays come last. Records that were lost, duplicated or
+/// reordered stay near the verdict, even if the claims allow them.
+pub fn report(report: &Report, claims: &[Claim], timeline: &[String]) -> String {
+    if report.verdict != Verdict::Held || report.checks.is_empty() {
+        return print::report(report, timeline);
+    }
+    let mut result = report.clone();
+    let mut allowed = report.clone();
+    (allowed.account, result.account) = report.account.iter().cloned().partition(is_disruption);
+    (allowed.notes, result.notes) = report.notes.iter().cloned().partition(is_about_replicas);
+    for statement in result.account.iter_mut().filter(|statement| !statement.cure.is_empty()) {
+        statement.cure.insert_str(0, "optional, because the scenario allows this: ");
+    }
+    let text = print::report(&result, timeline);
+    let mut lines = text.split_inclusive('\n');
+    let heading: String = lines.by_ref().take(HEADING_LINES).collect();
+    heading + &passed(claims) + &lines.collect::<String>() + &disruptions(allowed)
+}
+
+/// Returns whether a statement is about an error or a delay, and not about a harmed record.
+fn is_disruption(statement: &Statement) -> bool {
+    matches!(statement.harm, ClaimKind::Failed | ClaimKind::Blocked)
+}
+
+fn is_about_replicas(note: &Note) -> bool {
+    note.kind == "min-isr"
+}
+
+/// Formats the row that says what the verdict covers.
+fn passed(claims: &[Claim]) -> String {
+    let claims = Vec::from_iter(claims.iter().map(Claim::to_string)).join(", ");
+    if claims.is_empty() {
+        row("passed", "no invariant was violated; the scenario has no [claims] that limit a loss")
+    } else {
+        row("passed", &format!("no invariant was violated, and every claim held: {claims}"))
+    }
+}
+
+/// Formats a delivery report that has only errors and delays, without its mitigations.
+fn disruptions(mut allowed: Report) -> String {
+    let has_mitigation = allowed.account.iter().any(|statement| !statement.cure.is_empty());
+    allowed.account.iter_mut().for_each(|statement| statement.cure.clear());
+    let rows = print::delivery_report(&allowed);
+    if rows.is_empty() {
+        return rows;
+    }
+    let mut text = format!("\nErrors and delays that the scenario allows:\n{rows}");
+    text += "\nThe run passed.";
+    if allowed.total(ClaimKind::Failed) > 0 {
+        text += " A failed send does not count as lost, because its producer got an error.";
+    }
+    if has_mitigation {
+        text += "\nTo see optional ways to reduce these errors and delays, add --verbose.";
+    }
+    text + "\n"
+}
