@@ -48,7 +48,7 @@ FINDINGS = """\
 
 Each cause links to its replay file. Run `prepare` in the directory of the language, and then
 `sim test --replay FILE`. Add `--kafka localhost:9092` for a real cluster. The reference explains the
-[faults](../docs/reference/sim-test.md#faults) and the [causes](../docs/reference/sim-test.md#causes).
+[faults](../docs/reference/sim-test-faults.md) and the [causes](../docs/reference/sim-test-causes.md).
 """
 UNCLAIMED = {"duplicated": "repeats", "reordered": "reorders"}
 ISSUES = "../docs/reference/known-client-issues.md"
