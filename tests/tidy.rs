@@ -250,8 +250,11 @@ fn module_path(folder: &str, path: &Path) -> Vec<String> {
     names.filter(|name| name != "mod").collect()
 }
 
+/// What each module or crate uses.
+type Graph = BTreeMap<String, BTreeSet<String>>;
+
 /// Returns the modules that are part of an import cycle, or that depend on one.
-fn cyclic(mut uses: BTreeMap<String, BTreeSet<String>>) -> Vec<String> {
+fn cyclic(mut uses: Graph) -> Vec<String> {
     while let Some(leaf) = uses.iter().find(|(_, used)| !used.iter().any(|u| uses.contains_key(u)))
     {
         let leaf = leaf.0.clone();
@@ -260,32 +263,94 @@ fn cyclic(mut uses: BTreeMap<String, BTreeSet<String>>) -> Vec<String> {
     uses.iter().map(|(name, used)| format!("{name} uses {used:?}")).collect()
 }
 
+/// Returns the folder of each crate in the workspace. That of the core is `.`.
+fn crate_folders() -> Vec<String> {
+    let mut folders = Vec::from([".", "sim", "runtime"].map(str::to_owned));
+    for entry in fs::read_dir(root().join("crates")).unwrap() {
+        let entry = entry.unwrap();
+        if entry.path().join("Cargo.toml").exists() {
+            folders.push(format!("crates/{}", entry.file_name().display()));
+        }
+    }
+    folders.sort();
+    folders
+}
+
+/// Returns the siblings that each child of `parent` uses. `folder` has the sources of a crate.
+fn imports(folder: &str, parent: &[String]) -> Graph {
+    let mut uses = Graph::new();
+    for path in files(folder, "rs") {
+        let module = module_path(folder, &path);
+        let child = module.strip_prefix(parent).and_then(<[String]>::first);
+        let (Some(child), Some(text)) = (child, without_tests(&path)) else { continue };
+        let used = modules_used(&text, &module, parent).into_iter().map(|(_, name)| name);
+        uses.entry(child.clone()).or_default().extend(used.filter(|name| name != child));
+    }
+    uses
+}
+
+/// Returns everything that `start` uses, directly or not.
+fn reachable<'a>(uses: &'a Graph, start: &str) -> BTreeSet<&'a str> {
+    let mut found = BTreeSet::new();
+    let mut pending = Vec::from_iter(uses.get(start).into_iter().flatten());
+    while let Some(name) = pending.pop() {
+        if found.insert(name.as_str()) {
+            pending.extend(uses.get(name).into_iter().flatten());
+        }
+    }
+    found
+}
+
+/// An import between two top-level modules of a crate.
+struct Import {
+    folder: &'static str,
+    from: &'static str,
+    to: &'static str,
+}
+
+/// The imports that close a cycle. Without them, no crate has one. Do not add to this list.
+const CYCLIC_IMPORTS: &[Import] = &[
+    Import { folder: "crates/sim-check", from: "partition", to: "compaction" },
+    Import { folder: "crates/sim-check", from: "partition", to: "transaction" },
+    Import { folder: "crates/sim-conformance", from: "responses", to: "logs" },
+    Import { folder: "crates/sim-test", from: "report", to: "search" },
+    Import { folder: "crates/sim-test", from: "spec", to: "recording" },
+    Import { folder: "crates/sim-world", from: "connection", to: "hold" },
+];
+
 #[test]
 fn modules_have_no_import_cycles() {
-    // The source folder of a crate, and the module whose children are checked.
-    let parents: [(&str, &[&str]); 8] = [
-        ("crates/sim-judge/src", &[]),
-        ("sim/src", &[]),
-        ("runtime/src", &[]),
-        ("runtime/src", &["cli"]),
-        ("runtime/src", &["security"]),
-        ("crates/sim-run/src", &[]),
-        ("crates/sim-cluster/src", &[]),
-        ("crates/sim-cluster/src", &["scenario"]),
+    let mut broken = Vec::new();
+    // The core has layers instead.
+    for folder in crate_folders().into_iter().filter(|folder| folder != ".") {
+        let all = imports(&format!("{folder}/src"), &[]);
+        let mut uses = all.clone();
+        for Import { from, to, .. } in CYCLIC_IMPORTS.iter().filter(|known| known.folder == folder)
+        {
+            let is_present = uses.get_mut(*from).is_some_and(|used| used.remove(*to));
+            if !is_present || !reachable(&all, to).contains(from) {
+                broken.push(format!("{folder}: remove {from} to {to} from CYCLIC_IMPORTS"));
+            }
+        }
+        broken.extend(cyclic(uses).iter().map(|line| format!("{folder}: {line}")));
+    }
+    report("break the import cycle", &broken);
+}
+
+#[test]
+fn large_modules_have_no_import_cycles_inside() {
+    let parents = [
+        ("runtime/src", "cli"),
+        ("runtime/src", "security"),
+        ("crates/clock/src", "linux"),
+        ("crates/isolation/src", "linux"),
+        ("crates/sim-cluster/src", "scenario"),
     ];
     let mut broken = Vec::new();
     for (folder, parent) in parents {
-        let parent: Names = parent.iter().map(ToString::to_string).collect();
-        let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for path in files(folder, "rs") {
-            let module = module_path(folder, &path);
-            let child = module.strip_prefix(&parent[..]).and_then(<[String]>::first);
-            let (Some(child), Some(text)) = (child, without_tests(&path)) else { continue };
-            let used = modules_used(&text, &module, &parent).into_iter().map(|(_, name)| name);
-            uses.entry(child.clone()).or_default().extend(used.filter(|name| name != child));
-        }
-        assert!(uses.len() > 2, "{folder} has no module {parent:?}");
-        broken.extend(cyclic(uses).iter().map(|line| format!("{folder} {parent:?}: {line}")));
+        let uses = imports(folder, &[parent.to_owned()]);
+        assert!(uses.len() > 2, "{folder} has no module {parent}");
+        broken.extend(cyclic(uses).iter().map(|line| format!("{folder}/{parent}: {line}")));
     }
     report("break the import cycle", &broken);
 }
@@ -297,6 +362,45 @@ fn an_import_cycle_is_found() {
     };
     assert_eq!(cyclic(graph(&[("a", "b"), ("b", "c")])), [""; 0]);
     assert_eq!(cyclic(graph(&[("a", "b"), ("b", "c"), ("c", "a")])).len(), 3);
+}
+
+/// Returns the name of a package of the workspace as the architecture page has it.
+fn short_name(package: &str) -> String {
+    package.strip_prefix("seedlog-").unwrap_or(package).to_owned()
+}
+
+/// Returns the crates of the workspace that each one depends on, without its tests.
+fn crate_dependencies() -> Graph {
+    let mut uses = Graph::new();
+    for folder in crate_folders() {
+        let text = fs::read_to_string(root().join(folder).join("Cargo.toml")).unwrap();
+        let manifest: toml::Value = toml::from_str(&text).unwrap();
+        let targets = manifest.get("target").and_then(toml::Value::as_table);
+        let sections = targets.into_iter().flat_map(toml::Table::values).chain([&manifest]);
+        let tables = sections.filter_map(|section| section.get("dependencies")?.as_table());
+        let own = tables.flat_map(toml::Table::keys).filter(|name| name.starts_with("seedlog"));
+        let name = short_name(manifest["package"]["name"].as_str().unwrap());
+        uses.insert(name, own.map(|name| short_name(name)).collect());
+    }
+    uses
+}
+
+#[test]
+fn the_architecture_page_shows_the_dependencies_of_every_crate() {
+    let page = fs::read_to_string(root().join("docs/internals/architecture.md")).unwrap();
+    let mut shown = Graph::new();
+    for (user, used) in page.lines().filter_map(|line| line.split_once(" ──> ")) {
+        let used = Vec::from_iter(used.split(", ").map(str::to_owned));
+        for name in &used {
+            shown.entry(name.clone()).or_default();
+        }
+        shown.entry(user.trim().to_owned()).or_default().extend(used);
+    }
+    let actual = crate_dependencies();
+    assert_eq!(Vec::from_iter(shown.keys()), Vec::from_iter(actual.keys()), "name every crate");
+    for name in actual.keys() {
+        assert_eq!(reachable(&shown, name), reachable(&actual, name), "the arrows from {name}");
+    }
 }
 
 /// Returns the names of the crates that a package depends on without its default features.
