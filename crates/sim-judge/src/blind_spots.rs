@@ -10,10 +10,11 @@ use crate::claim::{Claim, Kind, highest_bound};
 use crate::fault_free::end_of_outputs;
 use crate::history::{Destination, DirectServer, StepResult};
 use crate::outcome::destinations_of;
+use crate::undecided::{ReasonId, UndecidedReason};
 use crate::verdict::{is_unordered, ordered_tables};
 
 /// Returns why the claims cannot be judged in full for this application.
-pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<String> {
+pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<UndecidedReason> {
     let mut all = Vec::from_iter(container(baseline));
     all.extend(logged_errors(baseline));
     all.extend(unused_rules(baseline));
@@ -23,22 +24,22 @@ pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<String> {
     all.extend(unjudged_order(baseline, claims));
     if Kind::Changed.bound(claims).is_some() {
         let reasons = baseline.content.blind_spots().into_iter();
-        all.extend(reasons.map(|reason| format!("the claim changed cannot be judged: {reason}")));
+        all.extend(reasons.map(|reason| reason.prefixed("the claim changed cannot be judged: ")));
     }
     all.extend(baseline.inventory.unknown());
     let bound = highest_bound(claims);
     let count = baseline.count();
     if !baseline.can_repeat && bound.saturating_mul(4) >= count && bound > 0 {
-        all.push(format!(
+        all.push(ReasonId::BoundTooHigh.with(format!(
             "too few of the {count} inputs follow a fault to exceed a bound of {bound}; raise \
              --count"
-        ));
+        )));
     }
     all
 }
 
 /// Returns why the claim `reordered` cannot be judged, if it is made.
-pub fn unjudged_order(baseline: &Baseline, claims: &[Claim]) -> Option<String> {
+pub fn unjudged_order(baseline: &Baseline, claims: &[Claim]) -> Option<UndecidedReason> {
     Kind::Reordered.bound(claims)?;
     let mut topics = Vec::new();
     for destination in baseline.scope.named.iter().filter(|named| baseline.total(named) > 0) {
@@ -50,17 +51,18 @@ pub fn unjudged_order(baseline: &Baseline, claims: &[Claim]) -> Option<String> {
     let reason = if topics.is_empty() && ordered_tables(baseline).next().is_some() {
         return None;
     } else if topics.is_empty() {
-        "no output topic has tokens, and no row is overwritten by later inputs".to_owned()
+        ReasonId::NoOrderedOutput
+            .with("no output topic has tokens, and no row is overwritten by later inputs")
     } else if keys.iter().all(|key| key.is_none()) {
-        "the inputs have no key, so they have no order; set --key".to_owned()
+        ReasonId::InputsWithoutKey.with("the inputs have no key, so they have no order; set --key")
     } else {
         let topic = topics.into_iter().find(|topic| is_unordered(baseline, topic))?;
-        format!(
+        ReasonId::OutputsWithoutKey.with(format!(
             "the records in {topic} have no key and go to several partitions, so they have no \
              order even without faults; send each with the key of its input"
-        )
+        ))
     };
-    Some(format!("the claim reordered cannot be judged: {reason}"))
+    Some(reason.prefixed("the claim reordered cannot be judged: "))
 }
 
 /// Says why a test cannot hold if a command or a server starts containers for the application.
@@ -71,16 +73,16 @@ pub fn describe_container(starter: &str) -> String {
     )
 }
 
-fn container(baseline: &Baseline) -> Option<String> {
+fn container(baseline: &Baseline) -> Option<UndecidedReason> {
     let mut servers = baseline.history.direct_servers.iter();
     let engine = servers.find(|(_, reason)| **reason == DirectServer::Containers);
     let starter = baseline.scope.container_command.as_ref().or(engine.map(|(socket, _)| socket))?;
-    Some(describe_container(starter))
+    Some(ReasonId::ContainerEngine.with(describe_container(starter)))
 }
 
 /// Returns a reason if most inputs of a topic or a route log an error. The code after that error
 /// is never tested.
-fn logged_errors(baseline: &Baseline) -> Option<String> {
+fn logged_errors(baseline: &Baseline) -> Option<UndecidedReason> {
     let history = &baseline.history;
     let waived = &baseline.scope.ignored.errors;
     let mut by_origin: BTreeMap<&str, Vec<Option<&String>>> = BTreeMap::new();
@@ -92,13 +94,13 @@ fn logged_errors(baseline: &Baseline) -> Option<String> {
     by_origin.into_iter().find_map(|(origin, inputs)| {
         let errors = Vec::from_iter(inputs.iter().flatten());
         let first = errors.first().filter(|_| 2 * errors.len() > inputs.len())?;
-        Some(format!(
+        Some(ReasonId::InputsLogErrors.with(format!(
             "without faults, {} of {} inputs of {origin} log an error, such as `{first}`; pass \
              valid inputs with --value, or accept that error with --ignore-error {}",
             errors.len(),
             inputs.len(),
             shell_word(constant_part(first))
-        ))
+        )))
     })
 }
 
@@ -112,11 +114,11 @@ fn constant_part(line: &str) -> &str {
 }
 
 /// Describes the parts of a test file that have no effect without faults.
-fn unused_rules(baseline: &Baseline) -> Vec<String> {
+fn unused_rules(baseline: &Baseline) -> Vec<UndecidedReason> {
     let Baseline { history, scope, .. } = baseline;
     let mut all = Vec::new();
     if let Some(event) = history.steps.first_event(StepResult::Failed) {
-        all.push(format!("without faults, {}", event.text));
+        all.push(ReasonId::StepFailed.with(format!("without faults, {}", event.text)));
     }
     for (group, names) in scope.one_of.iter().enumerate() {
         if !history
@@ -125,10 +127,10 @@ fn unused_rules(baseline: &Baseline) -> Vec<String> {
             .flat_map(destinations_of)
             .any(|output| scope.group_of(&output) == Some(group))
         {
-            all.push(format!(
+            all.push(ReasonId::UnusedOneOf.with(format!(
                 "no input reaches {} without faults; correct the names in one-of",
                 names.join(" or ")
-            ));
+            )));
         }
     }
     for status in &scope.chosen_statuses {
@@ -138,10 +140,10 @@ fn unused_rules(baseline: &Baseline) -> Vec<String> {
             .flat_map(|call| &call.failure)
             .any(|failure| failure.error == CallError::Status(*status))
         {
-            all.push(format!(
+            all.push(ReasonId::UnusedStatus.with(format!(
                 "no call got the status {status} of its route; a status is chosen by the input, so \
                  the request must contain {{token}} or {{entity}}"
-            ));
+            )));
         }
     }
     all

@@ -18,6 +18,7 @@ use crate::inventory::Inventory;
 use crate::model::is_for_dead_letters;
 use crate::plan::{Case, Plan, Position, Recovery};
 use crate::trial::{End, Finished, Job, Miss, Round, State};
+use crate::undecided::{ReasonId, UndecidedReason};
 use crate::verdict::{
     Delivery, Judgment, Problem, Reason, Violation, bad_rows, diversions, extra_tables,
 };
@@ -182,7 +183,7 @@ pub struct DeadEnd {
 
 /// Why a trial keeps the test from holding.
 pub struct TrialDoubt {
-    pub reason: String,
+    pub reason: UndecidedReason,
     pub example: Example,
 }
 
@@ -508,13 +509,14 @@ impl Coverage {
             judgment.violated_invariant.is_none() && !matches!(trial.end, End::Aborted(_));
         let open = history.rest_failure().filter(|_| is_open).and_then(|rows| {
             let name = &baseline.scope.invariants.get(rows.invariant)?.name;
-            Some(format!(
+            Some(ReasonId::InvariantNotConfirmed.with(format!(
                 "the invariant {name:?} had rows, but the application did not finish its inputs"
-            ))
+            )))
         });
-        let step =
-            history.steps.first_event(StepResult::Impossible).map(|event| event.text.clone());
-        if let Some(reason) = history.evaluations.error.clone().or(step).or(open)
+        let step = history.steps.first_event(StepResult::Impossible);
+        let step = step.map(|event| ReasonId::StepImpossible.with(&event.text));
+        let query = history.evaluations.error.as_ref();
+        if let Some(reason) = query.map(|error| ReasonId::QueryFailed.with(error)).or(step).or(open)
             && self.unfinished_rule.is_none()
         {
             let example =
@@ -577,7 +579,7 @@ impl Coverage {
         {
             return match &trial.end {
                 End::Aborted(_) => Status::Waiting,
-                End::Stalled(reason) => Status::Stalled(reason.clone()),
+                End::Stalled(reason) => Status::Stalled(reason.to_string()),
                 End::Settled => Status::Stalled("some of its inputs could not be judged".into()),
             };
         }

@@ -15,7 +15,7 @@
 //! - **The result.** [`verdict`] classifies each input, [`content`] compares the fields of outputs,
 //!   and [`diagnosis`] explains the violation of a [`claim`].
 //! - **The limits.** [`inventory`] accounts for every write, and [`blind_spots`] for every claim.
-//!   Both make a test undecided if the verdict could miss a violation.
+//!   Both make a test [`undecided`] if the verdict could miss a violation.
 //!
 //! This crate is internal and has no stable API. Use the `sim` command.
 
@@ -51,4 +51,5 @@ mod tests;
 pub mod text;
 pub mod tokens;
 pub mod trial;
+pub mod undecided;
 pub mod verdict;

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 
 use crate::history::{Destination, History, Trace};
 use crate::scope::Scope;
+use crate::undecided::{ReasonId, UndecidedReason};
 
 /// Returns the destinations in which an input has an output.
 pub fn destinations_of(trace: &Trace) -> BTreeSet<Destination> {
@@ -60,7 +61,7 @@ impl Outcome {
 
 /// Describes alternatives that several steps of one entity reach without faults. That is right for
 /// two withdrawals and wrong for one order, so an invariant has to judge it.
-pub fn unjudged_alternatives(scope: &Scope, normal: &History) -> Option<String> {
+pub fn unjudged_alternatives(scope: &Scope, normal: &History) -> Option<UndecidedReason> {
     (0..normal.inputs.len()).find_map(|input| {
         let outcome = Outcome::of(scope, normal, input);
         let step = |reached: &Alternative| {
@@ -72,11 +73,11 @@ pub fn unjudged_alternatives(scope: &Scope, normal: &History) -> Option<String> 
                     && step(other) != step(one)
                     && !scope.guards_both(&one.destination, &other.destination)
             })?;
-            Some(format!(
+            Some(ReasonId::BothAlternatives.with(format!(
                 "without faults, different steps of one entity reach both {} and {}; one-of \
                  applies to each input, so add an invariant that reads both",
                 one.destination, other.destination
-            ))
+            )))
         })
     })
 }

@@ -14,6 +14,7 @@ use crate::clock::ClockUsage;
 use crate::fault::{Fault, Target};
 use crate::history::{History, Name};
 use crate::plan::Case;
+use crate::undecided::{ReasonId, UndecidedReason};
 
 /// A case with its number in the search.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -76,6 +77,22 @@ pub enum Miss {
 }
 
 impl Miss {
+    pub const fn id(self) -> ReasonId {
+        match self {
+            Miss::NoRequest(_) => ReasonId::RequestNotSent,
+            Miss::NoCommit => ReasonId::MemberNeverCommits,
+            Miss::NoEarlyCommit => ReasonId::NoEarlyCommit,
+            Miss::ErrorNotReceived | Miss::HiddenByRebalance => ReasonId::ErrorNotReceived,
+            Miss::SignalNotReceived => ReasonId::SignalNotReceived,
+            Miss::NoTakeover => ReasonId::NoTakeover,
+            Miss::NoChange => ReasonId::ClusterUnchanged,
+            Miss::Unjudged => ReasonId::InputsNotJudged,
+            Miss::UnknownInputs => ReasonId::UnknownTotals,
+            Miss::NoUpgrade => ReasonId::NoUpgradeCommand,
+            Miss::NoLateInput => ReasonId::NoLateInput,
+        }
+    }
+
     pub fn text(self) -> String {
         match self {
             Miss::NoRequest(api) => {
@@ -179,7 +196,7 @@ pub enum End {
     /// The application had caught up, and was idle.
     Settled,
     /// It made no progress, for this reason.
-    Stalled(String),
+    Stalled(UndecidedReason),
     /// The search stopped the trial. The text says how far it had come.
     Aborted(String),
 }

@@ -42,7 +42,7 @@ use seedlog_sim_judge::fixtures;
 use seedlog_sim_judge::{
     baseline, blind_spots, call, claim, clock, coverage, diagnosis, event, expiry, fault,
     fault_free, history, instance, invariant, inventory, model, pace, plan, rules, scope, text,
-    verdict,
+    undecided, verdict,
 };
 
 pub use clock::ClockKind;
@@ -64,5 +64,6 @@ pub use search::{
 pub use secrets::SecretDetector;
 pub use spec::{
     ContainerOptions, SearchOptions, SkippableNames, Spec, StoreOption, Test, skippable_names,
+    test_file_schema,
 };
 pub use trial::Note;

@@ -7,6 +7,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use seedlog::time::Duration;
 
 use super::control::DoArgs;
+use super::describe::DescribeArgs;
 use super::doctor::DoctorArgs;
 use super::error::ValueError;
 use super::init::InitArgs;
@@ -83,6 +84,14 @@ pub enum Command {
     /// Tries the simulated clock, isolation, images and each store. Exits with 0 even if some are
     /// missing, because few tests need all of them.
     Doctor(DoctorArgs),
+    /// Explain an identifier from a report, or list them all.
+    ///
+    /// Knows the reasons for an undecided test, the causes, the faults, the rules of `sim check`,
+    /// and the rules by which `sim test` gives roles to topics, tables and fields.
+    #[command(after_help = "Examples:\n  sim describe no-output\n  \
+        sim describe --kind fault\n  \
+        sim describe --schema > seedlog.schema.json")]
+    Describe(DescribeArgs),
     /// Serve a simulated cluster to real Kafka clients, and make it fail on command.
     ///
     /// Prints the bootstrap servers and the address of the control API. Inject faults with `sim do`

@@ -34,6 +34,11 @@ pub enum CommandError {
          application after `--`, as in `sim test -- python billing.py`"
     )]
     NoTestFile { file: &'static str },
+    #[error(
+        "{id}: no such file or built-in scenario; to look up that identifier, run \
+         `sim describe {id}`"
+    )]
+    ExplainOfIdentifier { id: String },
     #[error("the run fails even without a crash; see `{repro}`")]
     FailsWithoutCrash { repro: String },
     #[error("even without a crash {reason}; see `{repro}`")]

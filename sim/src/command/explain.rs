@@ -4,6 +4,7 @@ use seedlog_sim_live::SessionReport;
 use seedlog_sim_test::Outcome;
 
 use super::cli::{ExplainArgs, Seeds};
+use super::describe;
 use super::error::{CommandError, RecordingError};
 use super::output::{CommandReport, Output};
 use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
@@ -13,12 +14,20 @@ use crate::analysis::explain::{
 };
 use crate::analysis::shrink::Effort;
 use crate::run::{Run, shell_word};
+use crate::scenario::starter::read_scenario;
 
 /// The default number of seeds on which a fix is tested.
 const SEEDS: u64 = 40;
 
 /// Explains why a run fails, or what happened in a run that holds.
 pub fn command(args: &ExplainArgs) -> Result<u8, CommandError> {
+    let path = &args.selector.scenario;
+    if let Some(id) = path.to_str().filter(|name| describe::is_known(name))
+        && !path.is_file()
+        && read_scenario(path).is_err()
+    {
+        return Err(CommandError::ExplainOfIdentifier { id: id.into() });
+    }
     if seedlog_sim_live::recording::is_recording(&args.selector.scenario) {
         let file = args.selector.scenario.display().to_string();
         return Err(RecordingError::ExplainOfServed { file }.into());

@@ -26,9 +26,10 @@ struct Group {
     commands: &'static [&'static str],
 }
 
-const GROUPS: [Group; 6] = [
+const GROUPS: [Group; 7] = [
     Group { task: "Test your application", commands: &["test", "init", "doctor"] },
     Group { task: "Check your configuration", commands: &["check"] },
+    Group { task: "Look up a message", commands: &["describe"] },
     Group { task: "Simulate a cluster", commands: &["run", "new", "sweep", "merge", "script"] },
     Group {
         task: "Debug a failed simulation",

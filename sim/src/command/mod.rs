@@ -5,6 +5,7 @@ mod check;
 mod cli;
 mod control;
 mod crashes;
+mod describe;
 mod diff;
 mod doctor;
 mod error;
@@ -102,6 +103,7 @@ fn dispatch(command: Command) -> Result<u8, Box<dyn std::error::Error>> {
             log::open();
             test::command(&args)?
         }
+        Command::Describe(args) => describe::command(&args)?,
         Command::Doctor(args) => doctor::command(&args)?,
         Command::Serve(args) => serve::command(&args)?,
         Command::Do(args) => control::command(&args)?,
@@ -248,6 +250,12 @@ mod tests {
                     "consumer-crsh: {unknown}; did you mean \"consumer-crash\"? (`sim new` \
                      describes each one)"
                 ),
+            ),
+            (
+                "explain no-output".into(),
+                "no-output: no such file or built-in scenario; to look up that identifier, run \
+                 `sim describe no-output`"
+                    .into(),
             ),
             (
                 "run mine.toml".into(),

@@ -16,7 +16,7 @@ use super::error::CommandError;
 use super::output::{Case, CommandReport, Output, Suite, check_file, warn};
 use super::sweep::fleet;
 use super::{explain, print, progress};
-use crate::run::Verdict;
+use crate::run::{Verdict, shell_word};
 
 /// The file that `sim init` writes.
 pub const DEFAULT_FILE: &str = "seedlog.toml";
@@ -174,6 +174,21 @@ pub fn with_console<T>(verbose: bool, work: impl FnOnce(&Console<'_>) -> T) -> T
     outcome
 }
 
+fn describe_unused_file(spec: &Spec, options: &SearchOptions) -> String {
+    let command = if spec.command.is_empty() { "" } else { " -- COMMAND" };
+    match &options.container.image {
+        Some(image) => format!(
+            "warning: an image was given, so {DEFAULT_FILE} does not apply; to use it, run \
+             `sim test {DEFAULT_FILE} --image {}{command}`",
+            shell_word(image)
+        ),
+        None => format!(
+            "warning: a command was given, so {DEFAULT_FILE} does not apply, and neither does its \
+             isolation; to use it, run `sim test {DEFAULT_FILE}{command}`"
+        ),
+    }
+}
+
 /// Returns the file of a test. A command line that has a command does not read the default one.
 fn test_file(
     args: &TestArgs,
@@ -187,10 +202,7 @@ fn test_file(
         Ok(Some(std::mem::take(file).into()))
     } else if !spec.command.is_empty() || options.container.image.is_some() {
         if Path::new(DEFAULT_FILE).exists() {
-            warn(&format!(
-                "warning: a command or an image was given, so {DEFAULT_FILE} does not apply, and \
-                 neither does its isolation; to use it, run `sim test {DEFAULT_FILE} -- COMMAND`"
-            ));
+            warn(&describe_unused_file(spec, options));
         }
         Ok(None)
     } else if Path::new(DEFAULT_FILE).exists() {

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::Command;
 
-const WIDTH: usize = 80;
+pub const WIDTH: usize = 80;
 /// The indentation of the description of an option.
 const INDENT: usize = 10;
 
@@ -15,8 +15,7 @@ Usage: sim test [OPTIONS] -- COMMAND   Test a command, such as python billing.py
        sim test [OPTIONS] [FILE]       Run a test file [default: seedlog.toml]
        sim init -- COMMAND             Write seedlog.toml for a command
 
-Options:
-  --isolate          Lead addresses such as kafka:9092 to the test's own servers
+  --isolate          Redirect addresses such as kafka:9092, and block the rest
   --input TOPIC      The topic that it reads [default: found in a first run]
   --output TOPIC     A topic that it writes [default: found in a first run]
   --value TEMPLATE   A valid input with a unique ID, such as '{\"id\":\"{token}\"}'
@@ -26,9 +25,11 @@ Options:
   --http NAME        Give it a stub of an API, at the URL {NAME}
   --claim CLAIMS     What must hold, as in lost=0,duplicated=0 [default: lost=0]
   --budget TIME      How long to search, or `full` for all faults [default: 2m]
+  --faults CLASSES   The faults to test, such as deploys,crashes or all
   --replay FILE      Repeat a failure that an earlier test saved
-  --help             Print all options
+  --html FILE        Write the report as a page
 
+Run sim test --help for all options, and sim describe for faults and causes.
 Exit codes: 0 held, 1 violated, 2 invalid usage, 3 undecided
 ";
 
@@ -37,6 +38,10 @@ Essential faults:
   A plan has more faults than a short search can try. The essential ones are the
   minimum for a pass, such as a crash just after a commit. They run first, and a
   test that misses one is undecided. The others use the rest of the budget.
+
+Identifiers:
+  `sim describe` lists the faults and causes that --skip takes, and the reasons
+  for an undecided test. `sim describe ID` explains one.
 
 Exit codes:
   0    held: no fault that was tested broke a claim
@@ -59,7 +64,7 @@ pub fn is_short(words: &[OsString]) -> bool {
 }
 
 /// Breaks the lines of a text at spaces.
-fn wrap(text: &str, width: usize) -> String {
+pub fn wrap(text: &str, width: usize) -> String {
     let mut lines = Vec::new();
     for mut line in text.lines() {
         while line.len() > width
@@ -73,21 +78,10 @@ fn wrap(text: &str, width: usize) -> String {
     lines.join("\n")
 }
 
-fn name_list(names: &[&str]) -> String {
-    wrap(&names.join(", "), WIDTH - 2).replace('\n', "\n  ")
-}
-
 /// Completes the text of `--help`.
 pub fn with_details(command: Command) -> Command {
-    let names = seedlog_sim_test::skippable_names();
-    let details = format!(
-        "Faults that --skip leaves out:\n  {}\n\nCauses that --skip accepts as known:\n  {}\n\n\
-         {DETAILS}",
-        name_list(&names.faults),
-        name_list(&names.causes)
-    );
     let about = command.get_long_about().map(ToString::to_string).unwrap_or_default();
-    command.long_about(wrap(&about, WIDTH)).after_long_help(details).mut_args(|option| {
+    command.long_about(wrap(&about, WIDTH)).after_long_help(DETAILS).mut_args(|option| {
         let help = option.get_long_help().or(option.get_help()).map(ToString::to_string);
         option.long_help(wrap(&help.unwrap_or_default(), WIDTH - INDENT))
     })

@@ -43,6 +43,7 @@ fn a_search_finds_an_early_commit_and_its_replay_file_holds_after_the_fix() {
     let result = test(&directory, &["--faults", "crashes", "--count", "20"], &["commits-early"]);
     let output = expect(result, 1, "sim test --replay billing-1.toml");
     assert_eq!(output.matches("reproduced: ").count(), 1, "{output}");
+    assert!(output.contains("sim describe commit-before-ack\n") && output.contains("\ncounts: "));
     expect(run(&directory, &["replay", "test.trials", "--json"]), 1, "commit-before-ack");
     expect(test(&directory, &["--replay", "billing-1.toml"], &[]), 0, "held");
 }
@@ -59,7 +60,8 @@ fn the_shards_of_a_search_hold_only_together() {
     expect(run(&directory, &["merge", "2.json", "1.json"]), 0, " planned faults, or ");
     fs::write(directory.join("cut.json"), "{\"verdict\":\"viol").expect("the file is writable");
     expect(run(&directory, &["merge", "1.json", "2.json", "cut.json"]), 2, "cut.json:1");
-    expect(run(&directory, &["merge", "1.json", "1.json"]), 3, "lack the result of shard 2/2");
+    let result = run(&directory, &["merge", "1.json", "1.json"]);
+    assert!(expect(result, 3, "lack the result of shard 2/2").contains("describe missing-shard"));
 }
 
 #[test]
@@ -97,6 +99,7 @@ fn a_failed_check_differs_from_one_that_cannot_run() {
     let limit = "touch {dir}/stock; test $(wc -l < {dir}/stock) -le 15 || ! echo no such item >&2";
     expect(test_one_kill(&directory, &["--check", limit], &mode), 1, "without faults");
     expect(test_one_kill(&directory, &["--check", "no-such-check"], &mode), 3, "no-such-check");
+    expect(run(&directory, &["replay", "test.trials"]), 3, "sim describe check-failed\n");
 }
 
 #[test]

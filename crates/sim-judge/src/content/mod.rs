@@ -23,6 +23,7 @@ use crate::model::Model;
 use crate::rules::Rule;
 use crate::rules::fields::{is_offset, is_partition};
 use crate::tokens::token;
+use crate::undecided::{ReasonId, UndecidedReason};
 
 /// The start of the names of the headers that the test adds. An application may copy them.
 const OWN_HEADERS: &str = ".seedlog-";
@@ -367,10 +368,13 @@ impl Content {
     }
 
     /// Returns why the claim `changed` cannot be judged in full.
-    pub fn blind_spots(&self) -> Vec<String> {
+    pub fn blind_spots(&self) -> Vec<UndecidedReason> {
         let mut all = Vec::new();
         for (topic, reason) in &self.incomparable {
-            all.push(format!("records in {topic} have no token, and {reason}; use --check"));
+            all.push(
+                ReasonId::UnmatchedRecords
+                    .with(format!("records in {topic} have no token, and {reason}; use --check")),
+            );
         }
         for (topic, shape) in self.shapes() {
             let mut fields = shape.fields.iter().filter(|(path, _)| path.starts_with("value"));
@@ -381,22 +385,22 @@ impl Content {
                         || shape.window.contains(path)
                 })
             {
-                all.push(format!(
+                all.push(ReasonId::NoStableField.with(format!(
                     "no field of the values in {topic} is the same in two runs without faults; \
                      if they are binary, pass --schema {topic}=FILE"
-                ));
+                )));
             } else if shape.is_overwritten {
-                all.push(format!(
+                all.push(ReasonId::OverwrittenValues.with(format!(
                     "later inputs overwrite the value of each key in {topic}, which hides the \
                      effect of a fault; put {{token}} in a field that reaches it, or use --check"
-                ));
+                )));
             }
         }
         for total in self.racing_totals() {
-            all.push(format!(
+            all.push(ReasonId::VaryingTotal.with(format!(
                 "{total} differs between two runs without faults; if that is not a lost update, \
                  pass --ignore-field"
-            ));
+            )));
         }
         // The rows of a table with only generated IDs are still counted.
         let totals = self.tables.iter().filter(|(_, shape)| !shape.is_sink).map(|(name, _)| name);
@@ -404,19 +408,22 @@ impl Content {
             let table = TableName::parse(name);
             let word = shell_word(name);
             if self.tables[name].has_clock_windows {
-                all.push(format!(
+                all.push(ReasonId::KeyFollowsClock.with(format!(
                     "the key of {table} follows the clock, so a long fault splits its totals; \
                      use --check, and pass --ignore-table {word}"
-                ));
+                )));
                 continue;
             }
-            all.push(format!(
+            all.push(ReasonId::NoStableColumn.with(format!(
                 "no column of {table} is stable and keeps the effect of earlier inputs; put \
                  {{token}} in its key, or pass --ignore-table {word}"
-            ));
+            )));
         }
         if all.is_empty() && self.shapes().next().is_none() && self.tables.is_empty() {
-            all.push("no --output has records, and no table has rows that can be compared".into());
+            all.push(
+                ReasonId::NothingToCompare
+                    .with("no --output has records, and no table has rows that can be compared"),
+            );
         }
         all
     }

@@ -8,6 +8,7 @@ use crate::diagnosis::{Cause, Diagnosis, Fact};
 use crate::history::{Check, Control, Destination, History, Trace};
 use crate::rules::Rule;
 use crate::trial::{End, Finished};
+use crate::undecided::{ReasonId, UndecidedReason};
 use crate::verdict::Violation;
 
 /// Returns the last check of each pass after which the application was idle.
@@ -98,14 +99,14 @@ pub fn expects_fixed_inputs(runs: &[Finished]) -> bool {
 }
 
 /// Describes a check that has failed at rest, whether or not that proves a violation.
-pub fn unexplained_check(runs: &[Finished]) -> Option<String> {
+pub fn unexplained_check(runs: &[Finished]) -> Option<UndecidedReason> {
     let check =
         runs.iter().find_map(|run| failed(run, runs)).filter(|_| !expects_fixed_inputs(runs))?;
-    Some(format!(
+    Some(ReasonId::CheckFailed.with(format!(
         "in a run without faults, the check command {}; make sure that it can run, and that the \
          application keeps its files in {{dir}}",
         check.failure.as_ref()?
-    ))
+    )))
 }
 
 pub(super) fn find(runs: &[Finished]) -> Option<Failure<'_>> {

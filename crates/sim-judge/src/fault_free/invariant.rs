@@ -6,6 +6,7 @@ use crate::diagnosis::diagnose_invariant;
 use crate::history::BadRows;
 use crate::scope::Scope;
 use crate::trial::{End, Finished};
+use crate::undecided::{ReasonId, UndecidedReason};
 
 /// Returns whether a run has waited as long as the simulated clock has shown to be necessary.
 fn has_waited(run: &Finished, runs: &[Finished]) -> bool {
@@ -33,7 +34,7 @@ pub(super) fn find<'a>(runs: &'a [Finished], scope: &Scope) -> Option<Failure<'a
 }
 
 /// Describes bad rows, whether or not they prove a violation.
-pub(super) fn unexplained(runs: &[Finished], scope: &Scope) -> Option<String> {
+pub(super) fn unexplained(runs: &[Finished], scope: &Scope) -> Option<UndecidedReason> {
     let rows = runs.iter().find_map(|run| {
         run.history
             .evaluations
@@ -42,8 +43,8 @@ pub(super) fn unexplained(runs: &[Finished], scope: &Scope) -> Option<String> {
             .or(run.history.rest_failure().filter(|_| has_waited(run, runs)))
     })?;
     let name = &scope.invariants.get(rows.invariant)?.name;
-    Some(format!(
+    Some(ReasonId::InvariantNotConfirmed.with(format!(
         "in a run without faults, the invariant {name:?} had a row with {}",
         rows.rows.first()?
-    ))
+    )))
 }

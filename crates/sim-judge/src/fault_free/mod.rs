@@ -15,6 +15,7 @@ use crate::history::Control;
 use crate::rules::names::may_have_state;
 use crate::scope::Scope;
 use crate::trial::{End, Finished};
+use crate::undecided::{ReasonId, UndecidedReason};
 use crate::verdict::{Violation, judge};
 
 pub struct Failure<'a> {
@@ -60,18 +61,18 @@ fn share_files(runs: &[Finished], scope: &Scope) -> bool {
 }
 
 /// Describes a failure that proves no violation, and so leaves the test undecided.
-pub fn unexplained_failure(runs: &[Finished], scope: &Scope) -> Option<String> {
+pub fn unexplained_failure(runs: &[Finished], scope: &Scope) -> Option<UndecidedReason> {
     check::unexplained_check(runs).or_else(|| invariant::unexplained(runs, scope)).or_else(|| {
         let failure = unprocessed::find(runs, scope).filter(|_| share_files(runs, scope))?;
-        Some(format!(
+        Some(ReasonId::SharedFile.with(format!(
             "{}; the runs have shared a file, so keep it in {{dir}}, or pass --reset",
             failure.diagnosis.summary
-        ))
+        )))
     })
 }
 
 /// Describes a violation in a run that was repeated, and so is not a part of the baseline.
-pub fn in_replaced_run(baseline: &Baseline, run: &Finished) -> Option<String> {
+pub fn in_replaced_run(baseline: &Baseline, run: &Finished) -> Option<UndecidedReason> {
     let history = &run.history;
     // Such runs disturb each other if they run at the same time.
     let may_conflict = run.observations.exits > 0
@@ -89,11 +90,11 @@ pub fn in_replaced_run(baseline: &Baseline, run: &Finished) -> Option<String> {
     let Violation::Claim(kind) = *judgment.violations(&baseline.scope.claims).first()? else {
         return None;
     };
-    Some(format!(
+    Some(ReasonId::FailedOnceWithoutFaults.with(format!(
         "in one run without faults, {} of {} inputs were {}, and later runs did not repeat that; \
          look for a race, or pass --jobs 1 if two copies of the application share data",
         judgment.count(kind),
         baseline.count(),
         kind.key()
-    ))
+    )))
 }

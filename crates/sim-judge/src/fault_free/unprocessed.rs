@@ -13,6 +13,7 @@ use crate::rules::Rule;
 use crate::scope::Scope;
 use crate::tokens::token;
 use crate::trial::{End, Finished};
+use crate::undecided::{ReasonId, UndecidedReason};
 use crate::verdict::Violation;
 
 /// A consumer that has sent no fetch for this long has stopped reading.
@@ -259,17 +260,17 @@ pub(super) fn random_loss<'a>(runs: &'a [Finished], scope: &Scope) -> Option<Fai
 
 /// Describes a run in which repeated inputs have outputs at first, and then none any more. An
 /// application that removes duplicates would have dropped all of them.
-pub fn end_of_outputs(history: &History, count: usize) -> Option<String> {
+pub fn end_of_outputs(history: &History, count: usize) -> Option<UndecidedReason> {
     let last = history.inputs.iter().rposition(has_effect).filter(|last| *last >= count)?;
     let later = last + 1..history.inputs.len();
     let dropped = later
         .filter(|input| history.is_passed(*input) && has_effect(&history.inputs[input % count]))
         .count();
     (dropped >= MIN_DROPPED).then(|| {
-        format!(
+        ReasonId::OutputsEnd.with(format!(
             "without faults, the outputs end after about {} inputs, and {dropped} later ones were \
              committed without any; they are lost, unless the test has used up a stock or a quota",
             last + 1
-        )
+        ))
     })
 }

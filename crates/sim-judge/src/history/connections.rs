@@ -5,6 +5,7 @@ use std::fmt::{self, Display, Formatter};
 use serde::{Deserialize, Serialize};
 
 use super::{History, Name};
+use crate::undecided::ReasonId;
 
 /// Limits the list for an application that takes its addresses from the inputs.
 const MAX_ATTEMPTS_PER_OUTCOME: usize = 32;
@@ -170,6 +171,10 @@ impl Connection {
         } else {
             format!("--ignore-call {}", self.to)
         }
+    }
+
+    pub const fn refusal_id(&self) -> ReasonId {
+        if self.is_isolated { ReasonId::MissingServer } else { ReasonId::UndeclaredServer }
     }
 
     /// Says that it was refused.

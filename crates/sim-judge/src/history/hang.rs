@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Client, Partition};
 use crate::instance::Instance;
+use crate::undecided::ReasonId;
 
 /// The state of a trial after the whole wait for some inputs, and before the test's restart.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -33,6 +34,15 @@ pub enum Doubt {
     NoSkipping(Duration),
     /// The inputs may be scheduled for later, or the history does not show which they are.
     Unfinished(Duration),
+}
+
+impl Doubt {
+    pub const fn id(self) -> ReasonId {
+        match self {
+            Doubt::RealClock(_) | Doubt::NoSkipping(_) => ReasonId::HangOrLongWait,
+            Doubt::OutsideServer(_) | Doubt::Unfinished(_) => ReasonId::UnfinishedWork,
+        }
+    }
 }
 
 impl Display for Doubt {

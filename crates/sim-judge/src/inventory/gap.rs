@@ -8,6 +8,7 @@ use seedlog_catalog::text::{counted, shell_word};
 
 use crate::history::Destination;
 use crate::scope::Subject;
+use crate::undecided::ReasonId;
 
 /// Why a write cannot be judged.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,6 +57,30 @@ pub enum Gap {
 }
 
 impl Gap {
+    pub(super) const fn id(&self) -> ReasonId {
+        match self {
+            Gap::NoInput | Gap::SomeWithoutInput => ReasonId::WriteWithoutInput,
+            Gap::ExtraWrite => ReasonId::ExtraWrite,
+            Gap::InOtherFormat(_) => ReasonId::WriteForNonRecord,
+            Gap::Unrepeatable | Gap::Sampled => ReasonId::VaryingWrites,
+            Gap::SharedIdempotencyKey => ReasonId::SharedIdempotencyKey,
+            Gap::Copies | Gap::Decisions => ReasonId::CompetingCopies,
+            Gap::UnreadRetries => ReasonId::UnreadRetries,
+            Gap::OnlyMentioned => ReasonId::OnlyMentioned,
+            Gap::NoSuccess => ReasonId::CallNeverSucceeds,
+            Gap::OnlyAfterFault => ReasonId::WriteOnlyAfterFault,
+            Gap::Late => ReasonId::LateWrites,
+            Gap::Statements | Gap::Column { .. } => ReasonId::TableChanged,
+            Gap::Leftover => ReasonId::LeftoverRow,
+            Gap::Foreign => ReasonId::ForeignTable,
+            Gap::NoCheck => ReasonId::UnreadServer,
+            Gap::NoProxy => ReasonId::UnproxiedServer,
+            Gap::UnreadFile => ReasonId::UnreadFile,
+            Gap::UnknownProtocol => ReasonId::UnknownProtocol,
+            Gap::NoJudgedOutput => ReasonId::UnjudgedProcess,
+        }
+    }
+
     /// Returns whether it only says that the test cannot tell what is right.
     pub const fn lacks_expectation(&self) -> bool {
         matches!(

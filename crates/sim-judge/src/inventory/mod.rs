@@ -11,6 +11,7 @@ use std::net::SocketAddr;
 pub use self::gap::{ExtraWrites, Gap};
 use crate::history::Connection;
 use crate::scope::{Scope, Subject};
+use crate::undecided::UndecidedReason;
 
 /// How the claims apply to a write.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -99,13 +100,16 @@ impl Inventory {
     }
 
     /// Says of each unknown write why it is unknown, and which options resolve that.
-    pub fn unknown(&self) -> impl Iterator<Item = String> {
-        let unknown =
-            self.entries.iter().filter(|(_, status)| matches!(status, Status::Unknown(_)));
-        let writes =
-            unknown.map(|(subject, status)| format!("{subject} {}", status.describe(subject)));
+    pub fn unknown(&self) -> impl Iterator<Item = UndecidedReason> {
+        let writes = self.entries.iter().filter_map(|(subject, status)| {
+            let Status::Unknown(gap) = status else { return None };
+            Some(gap.id().with(format!("{subject} {}", status.describe(subject))))
+        });
         let refused = self.connections.iter().filter(|attempt| attempt.is_obstacle());
-        refused.map(|attempt| format!("{}; {}", attempt.refusal(), attempt.advice())).chain(writes)
+        let refusals = refused.map(|attempt| {
+            attempt.refusal_id().with(format!("{}; {}", attempt.refusal(), attempt.advice()))
+        });
+        refusals.chain(writes)
     }
 }
 

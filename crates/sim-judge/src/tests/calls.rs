@@ -219,7 +219,7 @@ fn a_key_that_all_inputs_share_is_not_a_filter() {
     let baseline = baseline_of(|it, inputs| {
         it.ok("POST /charges", inputs.start..1).call("POST /charges", inputs, ignored);
     });
-    assert!(blind_spots(&baseline, &[])[0].contains("the same idempotency key"));
+    assert!(blind_spots(&baseline, &[])[0].text.contains("the same idempotency key"));
 }
 
 /// Returns a run whose table `accounts` has these rows at the end.
@@ -245,7 +245,9 @@ fn rows_without_tokens_are_compared_except_for_generated_keys() {
     assert_eq!(changes(&[])[0].found, None);
     assert!(blind_spots(&baseline(&normal), &claims).is_empty());
     let racing = with_accounts(&["value.id=1 value.sum=4"]);
-    assert!(blind_spots(&baseline(&racing), &claims)[0].contains("sum in table accounts differs"));
+    assert!(
+        blind_spots(&baseline(&racing), &claims)[0].text.contains("sum in table accounts differs")
+    );
 }
 
 #[test]

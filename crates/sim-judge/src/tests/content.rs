@@ -46,7 +46,7 @@ fn only_stable_fields_are_compared() {
     assert!(baseline.content.blind_spots().is_empty());
     baseline.content.ignored = vec!["count".into()];
     assert_eq!(judged(&baseline, &run(3, 2)).count(Kind::Changed), 0);
-    assert!(baseline.content.blind_spots()[0].contains("no field"));
+    assert!(baseline.content.blind_spots()[0].text.contains("no field"));
 }
 
 #[test]
@@ -70,7 +70,9 @@ fn a_later_window_does_not_hide_an_earlier_one() {
 
 #[test]
 fn totals_without_keys_cannot_be_judged() {
-    assert!(baseline(&totals(&["key=null value=1"])).content.blind_spots()[0].contains("no key"));
+    assert!(
+        baseline(&totals(&["key=null value=1"])).content.blind_spots()[0].text.contains("no key")
+    );
 }
 
 #[test]

@@ -193,7 +193,7 @@ impl Tested {
     }
 
     pub fn unknown(&self) -> Vec<String> {
-        self.inventory.unknown().collect()
+        self.inventory.unknown().map(|reason| reason.text).collect()
     }
 }
 

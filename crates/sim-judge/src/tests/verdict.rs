@@ -150,10 +150,12 @@ fn the_order_of_outputs_without_keys_is_not_judged() {
         it.partition += 1;
         it.handle(inputs);
     });
-    assert!(unjudged_order(&spread, &claims).is_some_and(|reason| reason.contains("have no key")));
+    assert!(
+        unjudged_order(&spread, &claims).is_some_and(|reason| reason.text.contains("have no key"))
+    );
     assert!(
         unjudged_order(&inserter(), &claims)
-            .is_some_and(|reason| reason.contains("no row is overwritten"))
+            .is_some_and(|reason| reason.text.contains("no row is overwritten"))
     );
     assert_eq!(unjudged_order(&copier(), &claims), None);
 }

@@ -11,6 +11,7 @@ use super::question::Question;
 use crate::history::History;
 use crate::obstacle::{Obstacle, ObstacleKind, Step};
 use crate::rules::{Rule, names};
+use crate::undecided::ReasonId;
 
 /// What the options say about the topics.
 #[derive(Clone, Debug, Default)]
@@ -326,6 +327,7 @@ impl TopicChoice {
             matches!(question, Question::NoResult { .. }) || run.flows.is_empty()
         });
         if let Some(question) = question {
+            obstacle.id = question.id();
             obstacle.seen = question.seen();
             if obstacle.kind != Input || obstacle.error.is_none() {
                 obstacle.kind = if run.flows.is_empty() { Topics } else { Input };
@@ -335,6 +337,7 @@ impl TopicChoice {
             && run.has_connected
             && !run.topics.keys().any(|name| run.reads(name))
         {
+            obstacle.id = ReasonId::NoTopicRead;
             obstacle.seen = "the application connected to Kafka, and read no topic".into();
         } else if obstacle.error.is_none() && run.flows.len() > 1 {
             obstacle.step = obstacle.step.clone().otherwise(self.hint().map(Step::plain));

@@ -2,6 +2,8 @@
 
 use std::fmt::{self, Display, Formatter};
 
+use crate::undecided::ReasonId;
+
 /// A doubt about the topics, which keeps a test from holding. Its text names the option.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -19,6 +21,17 @@ pub enum Question {
 }
 
 impl Question {
+    pub(crate) const fn id(&self) -> ReasonId {
+        match self {
+            Question::Pattern { .. } => ReasonId::NoTopicRead,
+            Question::Untested { .. } => ReasonId::UntestedTopic,
+            Question::Late { .. } => ReasonId::LateTopic,
+            Question::MayBeDeadLetters { .. } | Question::NoResult { .. } => {
+                ReasonId::OnlyErrorTopic
+            }
+        }
+    }
+
     pub(super) fn seen(&self) -> String {
         match self {
             Question::Pattern { group: Some(group) } => {

@@ -23,6 +23,7 @@ use crate::logged_error::symptom::Symptom;
 use crate::logged_error::{self, LoggedError};
 use crate::secrets::{Redact, Secrets};
 use crate::spec::Test;
+use crate::undecided::{ReasonId, UndecidedReason};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -58,6 +59,8 @@ pub struct Obstacle {
     /// The application's own error.
     pub error: Option<String>,
     pub step: Step,
+    /// The identifier of what was seen.
+    pub(crate) id: ReasonId,
 }
 
 /// What is wrong with a run.
@@ -65,7 +68,7 @@ pub enum Failure {
     /// It did not settle, or had no output.
     Unfinished,
     /// It settled, and this was seen.
-    Untestable(String),
+    Untestable(UndecidedReason),
     /// It settled, but the brokers rejected a request that the application may depend on.
     Rejected(String),
     NoTokens,
@@ -134,19 +137,21 @@ impl Obstacle {
                 facts.port_in_use().unwrap_or_else(|| facts.shared_state(shared_files.as_deref()))
             }
         };
-        let seen = match (failure, &run.end) {
-            (
-                Failure::Untestable(seen) | Failure::Rejected(seen) | Failure::Differs { seen, .. },
-                _,
-            ) => seen,
-            (Failure::NoTokens, _) => {
-                "no table keeps the tokens of the inputs, and no record or call has them".into()
-            }
+        let UndecidedReason { id, text: seen } = match (failure, &run.end) {
+            (Failure::Untestable(reason), _) => reason,
+            (Failure::Rejected(seen), _) => ReasonId::RequestRejected.with(seen),
+            (Failure::Differs { seen, .. }, _) => ReasonId::NotRepeatable.with(seen),
+            (Failure::NoTokens, _) => ReasonId::NoToken
+                .with("no table keeps the tokens of the inputs, and no record or call has them"),
             (Failure::Unfinished, End::Stalled(reason)) => reason.clone(),
-            (Failure::Unfinished, End::Aborted(reason)) => format!("the time ran out: {reason}"),
-            (Failure::Unfinished, End::Settled) => "no input had an output".into(),
+            (Failure::Unfinished, End::Aborted(reason)) => {
+                ReasonId::OutOfTime.with(format!("the time ran out: {reason}"))
+            }
+            (Failure::Unfinished, End::Settled) => {
+                ReasonId::NoOutput.with("no input had an output")
+            }
         };
-        Obstacle { kind, seen, error, step }
+        Obstacle { kind, seen, error, step, id }
     }
 
     /// Returns what was seen, with the application's error.

@@ -11,6 +11,7 @@ use crate::history::ConnectionOutcome;
 use crate::logged_error::symptom::{Symptom, ports, variables};
 use crate::network::{ConnectionAttempt, ServerKind};
 use crate::spec::{Test, Transport};
+use crate::undecided::{ReasonId, UndecidedReason};
 
 /// A dependency that got no call for the inputs, so that no fault can be placed there.
 #[derive(Debug, thiserror::Error)]
@@ -27,6 +28,18 @@ pub enum Unused<'a> {
     NoToken(&'a str),
     #[error("the failure response of {0:?} applies to no call")]
     FailureResponse(&'a str),
+}
+
+impl Unused<'_> {
+    pub fn reason(&self) -> UndecidedReason {
+        let id = match self {
+            Unused::Store(_) | Unused::Service(_) => ReasonId::UnusedServer,
+            Unused::Encrypted(_) => ReasonId::EncryptedServer,
+            Unused::OnlyResponses(_) | Unused::NoToken(_) => ReasonId::NoTokenInRequests,
+            Unused::FailureResponse(_) => ReasonId::UnusedFailureResponse,
+        };
+        id.with(self.to_string())
+    }
 }
 
 pub fn unused_dependency<'a>(test: &'a Test, run: &Finished) -> Option<Unused<'a>> {
@@ -87,6 +100,7 @@ impl Facts<'_> {
             let step = Step::plain(direct.advice());
             return Some(Obstacle {
                 kind: ObstacleKind::MissingServer,
+                id: direct.refusal_id(),
                 seen: direct.refusal(),
                 error: None,
                 step,
@@ -100,6 +114,7 @@ impl Facts<'_> {
             let waiver = self.given.suggest("if it is not an output", "hosts", &waiver);
             return Some(Obstacle {
                 kind: ObstacleKind::MissingServer,
+                id: ReasonId::MissingServer,
                 seen: format!("the application tried {attempt}, for which the test has no server"),
                 error: None,
                 step: self.add_server(attempt, "to add one").otherwise(waiver),
@@ -108,11 +123,13 @@ impl Facts<'_> {
         if let Some(failure) = &self.run.observations.login_failure {
             let step = self.login_step(failure.problem);
             let seen = failure.description.clone();
-            return Some(Obstacle { kind: ObstacleKind::Protocol, seen, error: None, step });
+            let id = ReasonId::LoginFailed;
+            return Some(Obstacle { kind: ObstacleKind::Protocol, id, seen, error: None, step });
         }
         let problem = self.run.observations.problems.first()?;
         Some(Obstacle {
             kind: ObstacleKind::Protocol,
+            id: ReasonId::ServerUnusable,
             seen: "the application could not use a server of the test".into(),
             error: None,
             step: Step::plain(problem),

@@ -5,6 +5,7 @@ use crate::history::{History, Partition, Submission, Trace};
 use crate::logged_error::application_error;
 use crate::spec::tests::{spec, test_of};
 use crate::trial::{Note, Observations};
+use crate::undecided::ReasonId;
 
 #[test]
 fn the_cause_is_picked_from_the_log_of_each_language() {
@@ -56,7 +57,7 @@ fn run_with(line: &str, has_read: bool) -> Finished {
         history,
         rounds: Vec::new(),
         settled: 0,
-        end: End::Stalled("it stalled".into()),
+        end: End::Stalled(ReasonId::NoOutput.with("it stalled")),
         log: vec![Note { at: Instant::ZERO, process: "app#1".into(), message: line.into() }],
         observations: Observations {
             missing_schema: Some("/associations".into()),

@@ -16,6 +16,7 @@ use crate::history::{Check, Destination};
 
 use crate::rules::Rule;
 use crate::trial::{End, Finished};
+use crate::undecided::ReasonId;
 
 struct Case {
     name: String,
@@ -159,6 +160,14 @@ proptest! {
         }
         prop_assert!(passes.is_empty(), "{passes:?}");
     }
+}
+
+#[test]
+fn a_reason_keeps_its_identifier_and_an_older_one_is_still_read() {
+    let end = End::Stalled(ReasonId::NoOutput.with("it (a: \"b\") stalled"));
+    assert_eq!(ron::from_str(&ron::to_string(&end).unwrap()), Ok(end));
+    let older = End::Stalled(ReasonId::OldRecording.with("it stalled"));
+    assert_eq!(ron::from_str("Stalled(\"it stalled\")"), Ok(older));
 }
 
 #[test]

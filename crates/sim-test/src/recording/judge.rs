@@ -10,6 +10,7 @@ use crate::report::Outcome;
 use crate::search::{Finding, Reruns, Results, Skipped, Suspect, Undecided, measure, suspects};
 use crate::spec::Accepted;
 use crate::trial::{Finished, Miss};
+use crate::undecided::ReasonId;
 use crate::verdict::judge;
 
 /// Changes a trial before it is judged, as the property tests do.
@@ -209,7 +210,7 @@ impl Judge<'_> {
         let has_ended_early = self.baseline.is_none() || !search.confirmations.is_empty();
         if has_ended_early && results.findings.is_empty() && results.undecided.is_empty() {
             let reason = "this version judges the recorded trials differently; run the test again";
-            results.undecided.push(Undecided::new(reason.into()));
+            results.undecided.push(Undecided::new(ReasonId::JudgedDifferently.with(reason)));
         }
         Ok(Results { baseline: self.baseline, ..results })
     }

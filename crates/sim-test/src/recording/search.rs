@@ -13,6 +13,7 @@ use crate::report::Settings;
 use crate::scope::Scope;
 use crate::search::{BaselineSource, Finding, Reruns, Results, Times, Topics, Undecided};
 use crate::spec::Test;
+use crate::undecided::UndecidedReason;
 use crate::verdict::Violation;
 
 #[derive(Clone, Copy, Deserialize, Serialize)]
@@ -61,10 +62,10 @@ impl Confirmation {
     }
 }
 
-/// Why the search could not go on. That can depend on the project's files, so it stays as text.
+/// Why the search could not go on. That can depend on the project's files, so it is stored.
 #[derive(Clone, Deserialize, Serialize)]
 pub struct Obstacle {
-    pub reason: String,
+    pub reason: UndecidedReason,
     pub example: Option<RoundId>,
     pub faults: Vec<Fault>,
     pub hints: Vec<String>,
@@ -95,8 +96,8 @@ pub struct SearchRecord {
     pub counted: Vec<usize>,
     pub confirmations: Vec<Confirmation>,
     pub obstacles: Vec<Obstacle>,
-    pub doubts: Vec<String>,
-    pub first_failure: Option<String>,
+    pub doubts: Vec<UndecidedReason>,
+    pub first_failure: Option<UndecidedReason>,
     pub sample: Option<RoundId>,
     pub shared_files: Option<String>,
     pub is_interrupted: bool,

@@ -16,6 +16,7 @@ use crate::coverage::Status;
 use crate::fault::Class;
 use crate::search::{Measurement, Results, Undecided};
 use crate::trial::Miss;
+use crate::undecided::ReasonId;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -177,15 +178,15 @@ impl ClassTable {
     /// if the user has named it, and not just all classes.
     pub fn untested(&self) -> Option<Undecided> {
         if let Some(class) = self.names(ClassResult::NotTested).first() {
-            return Some(Undecided::new(format!(
+            return Some(Undecided::new(ReasonId::BudgetTooShort.with(format!(
                 "no fault of the class {class} was tested; raise --budget, or remove it from \
                  --faults"
-            )));
+            ))));
         }
         let class = *self.names(ClassResult::NotPlanned).first()?;
         let reason =
             format!("no fault of the class {class} applies to this test; remove it from --faults");
-        self.left_out().map(|_| Undecided::new(reason))
+        self.left_out().map(|_| Undecided::new(ReasonId::NoFaultApplies.with(reason)))
     }
 
     /// Says why each incomplete class is so.
@@ -274,7 +275,7 @@ mod tests {
         let mut test = test_of(spec()).unwrap();
         test.classes = vec![Class::BadRecords];
         let undecided = ClassTable::new(&Settings::of(&test), &results).untested().unwrap();
-        assert!(undecided.reason.contains("bad-records applies"));
+        assert!(undecided.reason.text.contains("bad-records applies"));
         test.classes = Class::VARIANTS.to_vec();
         assert!(ClassTable::new(&Settings::of(&test), &results).untested().is_none());
     }

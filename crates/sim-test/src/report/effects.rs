@@ -7,6 +7,7 @@ use seedlog::time::Instant;
 use seedlog_sim_run::delivery::counted;
 use serde_json::{Value, json};
 
+use super::conclusion::help;
 use super::{Row, rows_text};
 use crate::call::{Access, Call, CallError, Protocol};
 use crate::code::TrialLog;
@@ -169,7 +170,7 @@ fn summary(
     for (path, _) in history.files.iter().filter(|(path, file)| file.may_be_output(path)) {
         rows.push(("file", format!("{path} has tokens")));
     }
-    if let Some(Obstacle { seen, error, step, .. }) = obstacle {
+    if let Some(Obstacle { seen, error, step, id, .. }) = obstacle {
         rows.push(("problem", seen.clone()));
         // An application that got no input shows its error with the place.
         let early =
@@ -179,6 +180,7 @@ fn summary(
         let error = early.filter(is_same).map(|note| note.message).or(error.clone());
         rows.extend(error.map(|error| ("error", error)));
         rows.push(("fix", step.to_string()));
+        rows.push(help(id.name()));
     }
     rows.into_iter().map(|(label, text)| (label, test.redact(&text))).collect()
 }

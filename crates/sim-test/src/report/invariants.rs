@@ -10,6 +10,7 @@ use crate::coverage::Coverage;
 use crate::history::{BadRows, Destination};
 use crate::invariant::{Condition, Invariant};
 use crate::search::Results;
+use crate::undecided::{ReasonId, UndecidedReason};
 
 /// Returns the names of the `sometimes` invariants that no trial has satisfied.
 pub fn unsatisfied_names(baseline: &Baseline, coverage: &Coverage) -> Vec<String> {
@@ -21,20 +22,20 @@ pub fn unsatisfied_names(baseline: &Baseline, coverage: &Coverage) -> Vec<String
     unsatisfied.map(|(_, invariant)| invariant.name.clone()).collect()
 }
 
-pub fn describe_unsatisfied(name: &str) -> String {
-    format!(
+pub fn describe_unsatisfied(name: &str) -> UndecidedReason {
+    ReasonId::SometimesWithoutRow.with(format!(
         "the query of {name:?} returned no row in any trial; correct it, or add steps that lead to \
          that state"
-    )
+    ))
 }
 
 /// Returns a reason for each `sometimes` invariant that no trial has satisfied.
-pub fn unsatisfied_invariants(baseline: &Baseline, coverage: &Coverage) -> Vec<String> {
+pub fn unsatisfied_invariants(baseline: &Baseline, coverage: &Coverage) -> Vec<UndecidedReason> {
     unsatisfied_names(baseline, coverage).iter().map(|name| describe_unsatisfied(name)).collect()
 }
 
 /// Returns a reason for each query that selects the records of a topic which no trial had.
-pub fn unknown_topics(baseline: &Baseline, coverage: &Coverage) -> Vec<String> {
+pub fn unknown_topics(baseline: &Baseline, coverage: &Coverage) -> Vec<UndecidedReason> {
     let logs = baseline.history.logs.keys().map(|partition| &*partition.topic);
     let known: BTreeSet<&str> = logs.chain(coverage.requested_topics()).collect();
     let invariants =
@@ -43,11 +44,11 @@ pub fn unknown_topics(baseline: &Baseline, coverage: &Coverage) -> Vec<String> {
         });
     let reasons = invariants.filter_map(|Invariant { name, mentions, .. }| {
         let topic = mentions.topics.iter().find(|topic| !known.contains(topic.as_str()))?;
-        Some(format!(
+        Some(ReasonId::UnknownTopicInQuery.with(format!(
             "the query of {name:?} reads the topic {topic:?}, which does not exist; use one of {}, \
              or declare it in a [[topics]] table",
             Vec::from_iter(known.iter().copied()).join(", ")
-        ))
+        )))
     });
     reasons.collect()
 }

@@ -5,6 +5,7 @@ mod accept;
 mod classes;
 mod clock;
 mod code;
+mod conclusion;
 mod effects;
 mod invariants;
 mod network;
@@ -34,13 +35,15 @@ use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, outline};
 use crate::fault::{Class, Fault, describe_all};
 use crate::history::describe_duration;
 use crate::invariant::Condition;
-use crate::search::{Finding, Reruns, Results, SearchError};
+use crate::search::{Finding, Reruns, Results, SearchError, Undecided};
 use crate::secrets::{Redact, Secrets};
 use crate::spec::Test;
 use crate::trial::{End, Finished, Note};
+use crate::undecided::ReasonId;
 use crate::verdict::{Violation, proposed_one_of};
 pub use classes::ClassTable;
 use code::CodeReport;
+use conclusion::{Conclusion, help};
 pub use effects::Effects;
 pub use invariants::{unknown_topics, unsatisfied_invariants};
 pub use rows::{
@@ -53,6 +56,8 @@ pub use shards::{MergedShards, ShardError, ShardResult, merge_shards};
 /// The number of log lines in the text of an undecided test.
 const LAST_LINES: usize = 10;
 const MIN_LABEL_WIDTH: usize = 8;
+const COUNTS: &str =
+    "the first line counts one trial; the table has the most of any fault in any trial";
 
 /// A label and its text.
 type Row = (&'static str, String);
@@ -73,7 +78,7 @@ impl Totals {
     fn new(test: &Settings, results: &Results, time: Duration) -> Totals {
         let classes = ClassTable::new(test, results);
         let outputs = results.baseline.iter().flat_map(|baseline| &baseline.judged);
-        let doubts = results.undecided.iter().map(|undecided| undecided.reason.clone());
+        let reasons = results.undecided.iter().map(|undecided| &undecided.reason);
         let mut json = totals(&results.coverage, time);
         json.extend(object(json!({
             "outputs": outputs.map(ToString::to_string).collect::<Value>(),
@@ -83,7 +88,8 @@ impl Totals {
             "topics": results.topics.as_ref().and_then(|topics| topics.json.parse::<Value>().ok()),
             "model": writes::model(results),
             "invariants": invariants::json(results),
-            "doubts": doubts.collect::<Value>(),
+            "doubts": reasons.clone().map(ToString::to_string).collect::<Value>(),
+            "doubt_ids": reasons.map(|reason| reason.id.name()).collect::<Value>(),
             "clock": clock::json(test, results),
             "kafka": test.kafka,
             "classes": classes.json(),
@@ -110,6 +116,8 @@ pub struct Outcome {
     pub replay: Option<String>,
     /// The other findings, and the trials that hung or stalled.
     pub further: Vec<Outcome>,
+    /// Why it is undecided.
+    reason: Option<ReasonId>,
     /// The word before the summary.
     label: &'static str,
     /// The number of rows that are about the trial.
@@ -137,7 +145,8 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    fn plain(test: &Settings, verdict: Verdict, summary: String) -> Outcome {
+    fn plain(test: &Settings, conclusion: Conclusion, summary: String) -> Outcome {
+        let verdict = conclusion.verdict();
         Outcome {
             verdict,
             summary,
@@ -147,6 +156,7 @@ impl Outcome {
             session: None,
             replay: None,
             further: Vec::new(),
+            reason: conclusion.reason(),
             label: verdict.name(),
             trial_rows: 0,
             advice_rows: 0,
@@ -202,10 +212,13 @@ impl Outcome {
         if without_result > 0 {
             let _ = write!(summary, "; {without_result} stalled or missed the fault");
         }
-        let verdict = if reproduced > 0 { Verdict::Violated } else { Verdict::Undecided };
+        let conclusion = match reproduced {
+            0 => Conclusion::Undecided(ReasonId::NotReproduced),
+            _ => Conclusion::Violated,
+        };
         // A race that needed no fault gets one, so that its replay does not depend on luck.
         let race = diagnosis.order_fault.as_ref().filter(|_| faults.is_empty());
-        let mut outcome = Outcome::plain(test, verdict, summary + ")").with_trial(
+        let mut outcome = Outcome::plain(test, conclusion, summary + ")").with_trial(
             test,
             trial,
             race.map_or(faults, std::slice::from_ref),
@@ -247,6 +260,8 @@ impl Outcome {
             outcome.rows.push(("known", issue.text()));
         }
         outcome.rows.push(("fix", diagnosis.fix.clone()));
+        outcome.rows.push(help(cause.id()));
+        outcome.rows.extend(outcome.reason.map(|reason| help(reason.name())));
         outcome.advice_rows = outcome.rows.len();
         if matches!(violation, Violation::Check | Violation::Claim(Kind::Lost)) {
             let text = format!(
@@ -276,7 +291,7 @@ impl Outcome {
             .then(|| counted(number(results.accepted.len()), "accepted finding"));
         if let Some(example) = sample.as_ref().filter(|_| is_replay) {
             summary.extend(accepted.map(|findings| format!(", except for {findings}")));
-            return Outcome::plain(test, Verdict::Held, summary).with_round(test, example);
+            return Outcome::plain(test, Conclusion::Held, summary).with_round(test, example);
         }
         let _ = write!(summary, " with {}", shards::describe_share(coverage.share()));
         if test.shard.count > 1 {
@@ -289,14 +304,15 @@ impl Outcome {
         if !exceptions.is_empty() {
             let _ = write!(summary, ", except for {}", exceptions.join(", "));
         }
-        Outcome::plain(test, Verdict::Held, summary)
+        Outcome::plain(test, Conclusion::Held, summary)
     }
 
     /// Returns the trials that did not decide the verdict, but need debugging.
     fn debug_outcomes(test: &Settings, coverage: &Coverage, shows_stall: bool) -> Vec<Outcome> {
-        let note = |label, summary, example| Outcome {
+        let note = |label, id: ReasonId, summary, example| Outcome {
             label,
-            ..Outcome::plain(test, Verdict::Undecided, summary).with_round(test, example)
+            rows: vec![help(id.name())],
+            ..Outcome::plain(test, Conclusion::Undecided(id), summary).with_round(test, example)
         };
         let mut notes = Vec::new();
         if let Some(example) = coverage.stalled.as_ref().filter(|_| shows_stall)
@@ -306,6 +322,7 @@ impl Outcome {
             let faults = describe_all(example.faults());
             notes.push(note(
                 "stalled",
+                reason.id,
                 format!("{trials} without a result; after {faults}, {reason}"),
                 example,
             ));
@@ -315,7 +332,7 @@ impl Outcome {
             let faults = describe_all(example.faults());
             let summary =
                 format!("the application needed a restart after {times}, first after {faults}");
-            notes.push(note("hung", summary, example));
+            notes.push(note("hung", ReasonId::NeededRestart, summary, example));
         }
         notes
     }
@@ -343,8 +360,10 @@ impl Outcome {
         let (mut outcome, trial) = match (findings.first(), undecided.first()) {
             (Some(finding), _) => (Outcome::of_finding(test, finding), Some(&finding.trial)),
             (None, Some(first)) => {
-                let mut outcome = Outcome::plain(test, Verdict::Undecided, first.reason.clone());
+                let conclusion = Conclusion::Undecided(first.reason.id);
+                let mut outcome = Outcome::plain(test, conclusion, first.reason.to_string());
                 outcome.rows.extend(first.hints.iter().map(|hint| ("hint", hint.clone())));
+                outcome.rows.push(help(first.reason.id.name()));
                 outcome.trial_rows = outcome.rows.len();
                 outcome.advice_rows = outcome.rows.len();
                 match &first.example {
@@ -393,7 +412,9 @@ impl Outcome {
         outcome.rows.extend(rows::overview(test, &results));
         if findings.is_empty() || test.keep_going {
             let others = undecided.iter().skip(usize::from(findings.is_empty()));
-            outcome.rows.extend(others.map(|it| ("missed", it.reason.clone())));
+            for Undecided { reason, .. } in others {
+                outcome.rows.push(("missed", format!("{reason} [{}]", reason.id.name())));
+            }
             outcome.rows.extend(outcome.totals.classes.incomplete(results.has_doubts));
             outcome.rows.extend(rows::caveats(coverage));
             outcome.further.extend(findings.iter().skip(1).map(|it| Outcome::of_finding(test, it)));
@@ -473,6 +494,9 @@ impl Outcome {
             text.push('\n');
         }
         let mut rows = self.rows[self.trial_rows..].to_vec();
+        if self.finding.is_some() && !table.is_empty() {
+            rows.insert(0, ("counts", COUNTS.into()));
+        }
         for note in notes {
             rows.push((note.label, note.summary.clone()));
             rows.extend_from_slice(&note.rows);
@@ -493,6 +517,7 @@ impl Outcome {
         let timeline: Vec<&str> = self.steps.iter().map(|note| &*note.message).collect();
         let mut json = object(json!({
             "verdict": self.label, "summary": self.summary, "story": timeline, "cause": null,
+            "reason_id": self.reason.map(ReasonId::name),
         }));
         if self.replay_path.is_some() {
             json.extend(object(json!({ "replay": self.replay_path, "log": self.log_path })));

@@ -19,6 +19,7 @@ use crate::plan::Case;
 use crate::search::{Results, Undecided};
 use crate::spec::Test;
 use crate::trial::{End, Finished};
+use crate::undecided::ReasonId;
 use crate::verdict::Reason;
 
 /// The most fields that a row lists.
@@ -125,12 +126,13 @@ pub fn undecided_by_coverage(coverage: &Coverage) -> Option<Undecided> {
         && (coverage.stalled_trials * 3 > covered || missing.iter().any(is_stalled))
     {
         let reason = match &example.trial.end {
-            End::Stalled(reason) | End::Aborted(reason) => reason,
-            End::Settled => "some inputs could not be judged",
+            End::Stalled(reason) => reason.clone(),
+            End::Aborted(progress) => ReasonId::OutOfTime.with(progress),
+            End::Settled => ReasonId::InputsNotJudged.with("some inputs could not be judged"),
         };
         let stalled = counted(coverage.stalled_trials, "trial");
-        let reason =
-            format!("{stalled} stalled; after {}, {reason}", describe_all(example.faults()));
+        let reason = reason
+            .prefixed(&format!("{stalled} stalled; after {}, ", describe_all(example.faults())));
         return Some(Undecided { example: Some(example.clone()), ..Undecided::new(reason) });
     }
     let reason = match missing
@@ -148,19 +150,27 @@ pub fn undecided_by_coverage(coverage: &Coverage) -> Option<Undecided> {
                 let name = main_fault(faults).map_or("", |fault| fault.action.name());
                 format!("to accept that, pass --skip {name}")
             };
-            format!(
+            let id = if let Status::Missed(miss) = status {
+                miss.id()
+            } else if let Status::Stalled(_) = status {
+                ReasonId::InputsNotJudged
+            } else {
+                ReasonId::BudgetTooShort
+            };
+            id.with(format!(
                 "{} could not be tested, such as \"{}\": {}; {advice}",
                 counted(number(missing.len()), "essential fault"),
                 describe_all(faults),
                 status.detail()
-            )
+            ))
         }
-        None if coverage.entries.is_empty() => {
+        None if coverage.entries.is_empty() => ReasonId::NoFaultApplies.with(
             "no fault applies to this test; choose other classes with --faults, or leave out less \
-             with --skip or --shard"
-                .into()
+             with --skip or --shard",
+        ),
+        None if covered == 0 => {
+            ReasonId::BudgetTooShort.with("no fault was tested in time; raise --budget")
         }
-        None if covered == 0 => "no fault was tested in time; raise --budget".into(),
         None => return None,
     };
     let example =
@@ -184,29 +194,29 @@ pub fn undecided_by_judgment(coverage: &Coverage) -> Option<Undecided> {
         });
     }
     if let Some(example) = &coverage.failed_check {
-        let reason = format!(
+        let reason = ReasonId::CheckFailed.with(format!(
             "after {}, the check command {}; that proves no violation, because it could not run, \
              or does not know which inputs have arrived",
             describe_all(example.faults()),
             example.trial.history.check_failure().unwrap_or("failed")
-        );
+        ));
         return Some(Undecided { example: Some(example.clone()), ..Undecided::new(reason) });
     }
     let DeadEnd { destination, example } = coverage.dead_end.as_ref()?;
     let Some(topic) = destination.topic() else {
-        let reason = format!(
+        let reason = ReasonId::EndedInTable.with(format!(
             "after {}, inputs went to {destination} instead of their output, although no write \
              for them had failed; look at how the application treats a redelivery",
             describe_all(example.faults())
-        );
+        ));
         return Some(Undecided { example: Some(example.clone()), ..Undecided::new(reason) });
     };
-    let reason = format!(
+    let reason = ReasonId::EndedInTopic.with(format!(
         "after {}, inputs went to {topic}; the application read them from there, and wrote no \
          output; they are lost unless that is a dead-letter topic, in which case add it to \
          --output",
         describe_all(example.faults())
-    );
+    ));
     Some(Undecided { example: Some(example.clone()), ..Undecided::new(reason) })
 }
 

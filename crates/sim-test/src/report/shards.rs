@@ -8,10 +8,12 @@ use seedlog_sim_run::run::Verdict;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::conclusion::{Conclusion, help};
 use super::invariants::{describe_unsatisfied, unsatisfied_names};
-use super::{ClassTable, Settings, judged_claims, number};
+use super::{ClassTable, Settings, judged_claims, number, rows_text};
 use crate::coverage::Share;
 use crate::search::Results;
+use crate::undecided::{ReasonId, UndecidedReason};
 
 /// The most missing shards that a message lists.
 const MAX_LISTED: usize = 8;
@@ -83,6 +85,7 @@ pub struct ShardResult {
     summary: String,
     text: String,
     cause: Option<String>,
+    reason_id: Option<String>,
     trials: u64,
     doubts: Vec<String>,
     classes: Vec<Value>,
@@ -90,10 +93,22 @@ pub struct ShardResult {
 }
 
 impl ShardResult {
+    /// Returns the conclusion of a test that this shard keeps from holding.
+    fn failure(&self) -> Conclusion {
+        match self.verdict {
+            ShardVerdict::Violated => Conclusion::Violated,
+            ShardVerdict::Held => Conclusion::Undecided(ReasonId::MissingShard),
+            ShardVerdict::Undecided => {
+                let id = self.reason_id.as_ref().and_then(|name| name.parse().ok());
+                Conclusion::Undecided(id.unwrap_or(ReasonId::OldRecording))
+            }
+        }
+    }
+
     /// Returns its verdict, without the doubts that another shard may remove.
     fn own_verdict(&self) -> ShardVerdict {
         let unsatisfied = self.plan.unsatisfied_invariants.iter();
-        let removable = Vec::from_iter(unsatisfied.map(|name| describe_unsatisfied(name)));
+        let removable = Vec::from_iter(unsatisfied.map(|name| describe_unsatisfied(name).text));
         let has_other_doubt = self.cause.is_some()
             || self.doubts.is_empty()
             || self.doubts.iter().any(|doubt| !removable.contains(doubt));
@@ -134,15 +149,17 @@ pub struct MergedShards {
     pub json: Value,
 }
 
-fn describe_missing(shards: &BTreeMap<u64, &ShardResult>, count: u64) -> Option<String> {
+fn describe_missing(shards: &BTreeMap<u64, &ShardResult>, count: u64) -> Option<UndecidedReason> {
     let missing = (1..=count).filter(|shard| !shards.contains_key(shard)).take(MAX_LISTED);
     let names = Vec::from_iter(missing.map(|shard| format!("{shard}/{count}")));
-    (!names.is_empty())
-        .then(|| format!("these files lack the result of shard {}", names.join(", ")))
+    (!names.is_empty()).then(|| {
+        ReasonId::MissingShard
+            .with(format!("these files lack the result of shard {}", names.join(", ")))
+    })
 }
 
 /// Returns what every shard has left to the others.
-fn common_doubt(shards: &BTreeMap<u64, &ShardResult>) -> Option<String> {
+fn common_doubt(shards: &BTreeMap<u64, &ShardResult>) -> Option<UndecidedReason> {
     let in_all = |names: fn(&PlanResult) -> &BTreeSet<String>| {
         let all = shards.values().map(|shard| names(&shard.plan).clone());
         all.reduce(|common, names| &common & &names)?.pop_first()
@@ -150,7 +167,11 @@ fn common_doubt(shards: &BTreeMap<u64, &ShardResult>) -> Option<String> {
     let invariant = in_all(|plan| &plan.unsatisfied_invariants);
     invariant.map(|name| describe_unsatisfied(&name)).or_else(|| {
         let class = in_all(|plan| &plan.untested_classes)?;
-        Some(format!("no shard tested a fault of the class {class}; remove it from --faults"))
+        Some(
+            ReasonId::NoFaultApplies.with(format!(
+                "no shard tested a fault of the class {class}; remove it from --faults"
+            )),
+        )
     })
 }
 
@@ -184,19 +205,21 @@ pub fn merge_shards(results: &[ShardResult]) -> Result<MergedShards, ShardError>
     let worst = shards.values().rev().max_by_key(|shard| shard.own_verdict());
     let failure = worst.filter(|shard| shard.own_verdict() != ShardVerdict::Held);
     let doubt = describe_missing(&shards, first.shards).or_else(|| common_doubt(&shards));
-    let verdict = match failure {
-        Some(shard) if shard.verdict == ShardVerdict::Violated => Verdict::Violated,
-        None if doubt.is_none() => Verdict::Held,
-        Some(_) | None => Verdict::Undecided,
+    let conclusion = match failure {
+        Some(shard) => shard.failure(),
+        None => doubt.as_ref().map_or(Conclusion::Held, |doubt| Conclusion::Undecided(doubt.id)),
     };
+    let verdict = conclusion.verdict();
+    let reason = conclusion.reason().map(ReasonId::name);
     let summary = match failure {
         Some(shard) if shard.verdict == ShardVerdict::Held => {
             "a replay is no shard of a search".into()
         }
         Some(shard) => format!("in shard {}/{}, {}", shard.plan.shard, first.shards, shard.summary),
-        None => doubt.unwrap_or_else(|| describe_pass(first, trials, share)),
+        None => doubt.map_or_else(|| describe_pass(first, trials, share), |doubt| doubt.text),
     };
     let mut text = format!("{}: {summary}\n", verdict.name());
+    text += &rows_text(reason.map(help).as_slice());
     for (number, shard) in &shards {
         let lines = if shard.own_verdict() == ShardVerdict::Held { 1 } else { usize::MAX };
         let report = Vec::from_iter(shard.text.lines().take(lines)).join("\n");
@@ -205,6 +228,7 @@ pub fn merge_shards(results: &[ShardResult]) -> Result<MergedShards, ShardError>
     let json = json!({
         "verdict": verdict.name(), "summary": summary, "text": text, "trials": trials,
         "cause": failure.and_then(|shard| shard.cause.as_ref()),
+        "reason_id": reason,
         "planned": share.planned, "covered": share.covered, "shards": shards.len(),
     });
     Ok(MergedShards { verdict, summary, text, json })
@@ -245,6 +269,7 @@ mod tests {
             summary,
             text: "".into(),
             cause: None,
+            reason_id: None,
             trials: 3,
             doubts,
             classes,
@@ -281,7 +306,7 @@ mod tests {
         let [one, two] = [1, 2].map(|number| {
             let mut result = shard(number, ShardVerdict::Undecided);
             result.plan.unsatisfied_invariants.insert("declined".into());
-            result.doubts = vec![describe_unsatisfied("declined")];
+            result.doubts = vec![describe_unsatisfied("declined").text];
             result
         });
         let doubts = vec!["the test was interrupted".into()];

@@ -55,7 +55,7 @@ fn only_a_tested_class_has_counts() {
     assert_eq!(crashes[1], "held");
     assert_eq!(crashes[3..], ["0", "3", "0", "0", "45.2 s"]);
     assert!(errors[1] == "not tested" && errors.len() == 3);
-    assert!(table.untested().unwrap().reason.contains("class errors"));
+    assert!(table.untested().unwrap().reason.text.contains("class errors"));
     assert!(table.left_out().unwrap().1.starts_with("deploys, races, outages, bad-records"));
 }
 
@@ -82,7 +82,7 @@ fn a_class_does_not_hold_without_an_essential_case() {
 
 #[test]
 fn an_empty_plan_does_not_hold() {
-    assert!(undecided_by_coverage(&Coverage::default()).unwrap().reason.contains("--faults"));
+    assert!(undecided_by_coverage(&Coverage::default()).unwrap().reason.text.contains("--faults"));
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn an_essential_fault_without_an_effect_is_tried_again_and_then_named() {
     assert_eq!(run_essential(&mut coverage, 3), 3);
     let reason = undecided_by_coverage(&coverage).unwrap().reason;
     assert!(
-        reason.contains("1 essential fault") && reason.contains("reached no process"),
+        reason.text.contains("1 essential fault") && reason.text.contains("reached no process"),
         "{reason}"
     );
 }

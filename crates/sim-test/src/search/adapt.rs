@@ -10,6 +10,7 @@ use crate::obstacle::{rejections, unused_dependency};
 use crate::process::lock;
 use crate::spec::{Framing, Test};
 use crate::trial::{Context, Finished};
+use crate::undecided::ReasonId;
 
 /// The runs without faults for one form of the inputs.
 pub struct Attempt {
@@ -215,10 +216,10 @@ impl Search<'_> {
         if !racing(&second).is_some_and(|all| all.is_empty()) {
             return Ok(first);
         }
-        self.note_failure(format!(
+        self.note_failure(ReasonId::VaryingTotal.with(format!(
             "without faults, {total} differed between two runs with several instances, but not \
              with one; if that is not a lost update, pass --ignore-field"
-        ));
+        )));
         Ok(second)
     }
 
@@ -251,7 +252,7 @@ impl Search<'_> {
         if best.baseline.take().is_some() {
             let reason = "the outputs do not show whether the application expects a schema ID in \
                           its inputs; pass --framing registry or --framing plain";
-            best.results.undecided.push(Undecided::new(reason.into()));
+            best.results.undecided.push(Undecided::new(ReasonId::UnknownFraming.with(reason)));
             return Ok(best);
         }
         let other = self.choose_times(other)?;

@@ -61,7 +61,7 @@ pub fn undecided(obstacle: &Obstacle, run: &Finished) -> Undecided {
     Undecided {
         example: Some(Example { trial: run.clone(), round: 0 }),
         hints: vec![obstacle.step.to_string()],
-        ..Undecided::new(format!("without faults, {}", obstacle.summary()))
+        ..Undecided::new(obstacle.id.with(format!("without faults, {}", obstacle.summary())))
     }
 }
 

@@ -20,6 +20,7 @@ use crate::fault::{Action, Fault, main_fault};
 use crate::plan::{Case, SLOW_START};
 use crate::report::{describe_requests, describe_rounds, number};
 use crate::trial::{Context, Finished, Job, Miss, Schedule, State, run_with_faults};
+use crate::undecided::UndecidedReason;
 use crate::verdict::{Violation, judge};
 
 /// After a failure, how long the more promising cases before it may go on. One of them may have a
@@ -306,7 +307,12 @@ impl Search<'_> {
     }
 
     /// Adds the reasons why a finished search cannot hold.
-    fn conclude(&self, baseline: &Baseline, mut doubts: Vec<String>, results: &mut Results) {
+    fn conclude(
+        &self,
+        baseline: &Baseline,
+        mut doubts: Vec<UndecidedReason>,
+        results: &mut Results,
+    ) {
         let test = self.context.test;
         self.omit_unfinished_long_faults(&mut results.coverage);
         describe_requests(test, &results.coverage)
@@ -379,7 +385,10 @@ impl Search<'_> {
                         failure.get_or_insert(Failure { id: usize::MAX, at: Instant::now() });
                     first.id = first.id.min(suspect.id());
                 } else if known == 0 {
-                    (self.console.line)(&format!("found: {}", suspect.diagnosis.summary));
+                    (self.console.line)(&format!(
+                        "found in one trial: {}",
+                        suspect.diagnosis.summary
+                    ));
                 } else if known >= SUSPECTS_PER_CAUSE {
                     continue;
                 }
@@ -450,7 +459,10 @@ impl Search<'_> {
             if confirmed.any(|it| !keeps_going || Identity::of_finding(it) == identity) {
                 continue;
             }
-            (self.console.line)(&format!("found: {}; confirming", suspect.diagnosis.summary));
+            (self.console.line)(&format!(
+                "found in one trial: {}; confirming",
+                suspect.diagnosis.summary
+            ));
             let id = suspect.id();
             let Some(finding) = self.examine(exploration, suspect, dismissed)? else {
                 dismissed.cases.push(id);

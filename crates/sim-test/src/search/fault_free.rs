@@ -10,6 +10,7 @@ use crate::fault_free::{self, Failure};
 use crate::history::Control;
 use crate::process::lock;
 use crate::trial::{Context, End, Finished};
+use crate::undecided::UndecidedReason;
 
 impl Finding {
     pub fn without_faults(
@@ -47,8 +48,8 @@ impl Search<'_> {
     }
 
     /// Keeps the test from holding, even if nothing confirms this failure.
-    pub(super) fn note_failure(&self, description: String) {
-        lock(&self.context.shared.first_failure).get_or_insert(description);
+    pub(super) fn note_failure(&self, reason: UndecidedReason) {
+        lock(&self.context.shared.first_failure).get_or_insert(reason);
     }
 
     fn run_needed_control(&self) -> Result<(), SearchError> {

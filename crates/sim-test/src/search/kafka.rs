@@ -9,6 +9,7 @@ use crate::cluster::Kafka;
 use crate::fault::Fault;
 use crate::report::{Outcome, number};
 use crate::spec::{KafkaOptions, Test};
+use crate::undecided::ReasonId;
 
 pub const PAUSE_CAVEAT: &str = "the instance may have been paused between two records, so a \
                                 failure after a pause without --kafka can still be real";
@@ -59,10 +60,10 @@ pub fn impossible_fault(kafka: &Kafka, faults: &[Fault]) -> Option<Undecided> {
     faults.iter().find_map(|fault| {
         let name = fault.action.name();
         let reason = kafka.unsupported_reason(fault.action)?;
-        Some(Undecided::new(format!(
+        Some(Undecided::new(ReasonId::ImpossibleOnKafka.with(format!(
             "the fault {name} ({fault}) cannot be replayed on Kafka, because {reason}; search with \
              --skip {name} for another fault that shows the failure"
-        )))
+        ))))
     })
 }
 
@@ -73,5 +74,5 @@ pub fn ignored_tables(test: &Test) -> Option<Undecided> {
         "these keys of the scenario or of --set apply only to a simulated cluster: {tables}; \
          remove them for --kafka"
     );
-    (!tables.is_empty()).then(|| Undecided::new(reason))
+    (!tables.is_empty()).then(|| Undecided::new(ReasonId::SimulatorOnlyKeys.with(reason)))
 }

@@ -45,6 +45,7 @@ use crate::report::{Outcome, describe_baseline};
 use crate::secrets::Secrets;
 use crate::spec::Test;
 use crate::trial::{Context, Shared, run_setup};
+use crate::undecided::ReasonId;
 pub use accept::is_acceptable;
 pub use confirm::{Suspect, suspects};
 pub use error::SearchError;
@@ -344,7 +345,8 @@ fn discover_and_test(
         let test = &with_output_files(context.test, files.clone(), console);
         return discover_and_test(&Context { test, ..*context }, mode, console, started);
     } else if is_interrupted || !found.choice.is_usable {
-        let interrupted = || Undecided::new(FirstRunError::Interrupted.to_string());
+        let interrupted =
+            || Undecided::new(ReasonId::Interrupted.with(FirstRunError::Interrupted.to_string()));
         let undecided = vec![if is_interrupted { interrupted() } else { found.failure() }];
         let results =
             Results { undecided, topics: Some(Topics::of(&found.choice)), ..Results::default() };
@@ -489,7 +491,9 @@ impl Search<'_> {
                 self.replay(baseline, &[], results)?;
                 let reason =
                     "without faults, some accepted inputs have their output only sometimes";
-                results.undecided.insert(0, Undecided::new(reason.into()));
+                results
+                    .undecided
+                    .insert(0, Undecided::new(ReasonId::OutputOnlySometimes.with(reason)));
             }
             None if self.context.test.extent == Extent::Unlimited => {
                 self.explore(baseline, results)?

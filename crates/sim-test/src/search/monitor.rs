@@ -95,7 +95,7 @@ impl Monitor {
             lock(&self.doubt).get_or_insert_with(|| {
                 let example = Example { trial: trial.clone(), round };
                 let reason = format!("after {}, {doubt}", describe_all(example.faults()));
-                Undecided { example: Some(example), ..Undecided::new(reason) }
+                Undecided { example: Some(example), ..Undecided::new(doubt.id().with(reason)) }
             });
         }
         Ok(trial)

@@ -26,6 +26,7 @@ use crate::obstacle::{Failure, instance_conflict, unused_dependency};
 use crate::rules::names::may_have_state;
 use crate::spec::{Test, Transport};
 use crate::trial::{Context, End, Fatal, Finished, Hint, run_without_faults};
+use crate::undecided::ReasonId;
 
 /// The least time by which one of two simultaneous runs may end after the other.
 const MAX_LAG: Duration = Duration::from_secs(20);
@@ -78,16 +79,18 @@ fn untestable_reason(test: &Test, baseline: &Baseline, run: &Finished) -> Option
     if let Some(error) = run.observations.protocol_error.as_ref().filter(|_| lacks_commits) {
         return Some(Failure::Rejected(format!("no offset was committed, and {error}")));
     } else if let Some(unused) = unused_dependency(test, run) {
-        return Some(Failure::Untestable(unused.to_string()));
+        return Some(Failure::Untestable(unused.reason()));
     } else if !test.options.output_file.is_empty() && baseline.total(&Destination::Sink) == 0 {
         let names = test.options.output_file.join(" and ");
-        return Some(Failure::Untestable(format!("no input reached {names}; check output-file")));
+        return Some(Failure::Untestable(
+            ReasonId::EmptyOutputFile.with(format!("no input reached {names}; check output-file")),
+        ));
     } else if has_table
         && !matches!(test.transport, Transport::Command(_))
         && !calls.any(Call::has_effect)
     {
         let seen = "tables get tokens, but no statement that writes them was recognized";
-        return Some(Failure::Untestable(seen.into()));
+        return Some(Failure::Untestable(ReasonId::UnrecognizedStatements.with(seen)));
     }
     let is_judged = !baseline.is_check_only()
         || test.has_sink()
@@ -297,13 +300,13 @@ impl Search<'_> {
                 && shared_files.is_some()
                 && runs.iter().any(|run| run.end == End::Settled)
             {
-                return undecided(run, Failure::Differs { seen: seen.clone(), shared_files });
+                return undecided(run, Failure::Differs { seen: seen.to_string(), shared_files });
             }
             return undecided(run, Failure::Unfinished);
         }
         let [one, other] = runs else {
             let reason = "the time ran out before the first fault; raise --budget";
-            return Err(Box::new(Undecided::new(reason.into())));
+            return Err(Box::new(Undecided::new(ReasonId::OutOfTime.with(reason))));
         };
         let histories = [&one.history, &other.history];
         let failure = match Baseline::with_scope(histories, count, test.judged_scope()) {
@@ -316,11 +319,11 @@ impl Search<'_> {
                 if topics.is_empty() || rejections(other) < each.min(100) {
                     return Ok(baseline);
                 }
-                Failure::Untestable(format!(
+                Failure::Untestable(ReasonId::TopicRejected.with(format!(
                     "no output has a token from {}, and the application seems to reject those \
                      inputs",
                     topics.join(" or ")
-                ))
+                )))
             }
             Err(Unrepeatable::Differs(differing)) => {
                 let seen = format!(
@@ -329,7 +332,9 @@ impl Search<'_> {
                 );
                 Failure::Differs { seen, shared_files }
             }
-            Err(Unrepeatable::CannotFlush) => Failure::Untestable(CANNOT_FLUSH.into()),
+            Err(Unrepeatable::CannotFlush) => {
+                Failure::Untestable(ReasonId::CannotFlush.with(CANNOT_FLUSH))
+            }
         };
         undecided(other, failure)
     }

@@ -22,6 +22,7 @@ use crate::report::{
 use crate::scope::Scope;
 use crate::trial::End;
 use crate::trial::Finished;
+use crate::undecided::{ReasonId, UndecidedReason};
 use crate::verdict::unjudged_alternatives;
 
 /// What a baseline is derived from.
@@ -83,7 +84,7 @@ pub struct Reruns {
 
 /// Why a test can neither hold nor fail, with the trial that shows it.
 pub struct Undecided {
-    pub reason: String,
+    pub reason: UndecidedReason,
     pub example: Option<Example>,
     /// The faults for the replay file, unless they are those of that trial's round.
     pub faults: Vec<Fault>,
@@ -92,7 +93,7 @@ pub struct Undecided {
 }
 
 impl Undecided {
-    pub const fn new(reason: String) -> Undecided {
+    pub const fn new(reason: UndecidedReason) -> Undecided {
         Undecided { reason, example: None, faults: Vec::new(), hints: Vec::new() }
     }
 }
@@ -109,9 +110,9 @@ pub struct Results {
     /// The IDs of the trials in the coverage, in the order in which they were added.
     pub counted: Vec<usize>,
     /// Why faults or topics were not tested.
-    pub doubts: Vec<String>,
+    pub doubts: Vec<UndecidedReason>,
     /// A failure that any trial has shown, even one that was repeated or replaced.
-    pub first_failure: Option<String>,
+    pub first_failure: Option<UndecidedReason>,
     pub is_interrupted: bool,
     /// The files that all trials share, if there are any.
     pub shared_files: Option<String>,
@@ -145,7 +146,8 @@ impl Results {
     pub(super) fn add_topics(&mut self, mut choice: TopicChoice) {
         choice.review(&self.topics_seen);
         if self.baseline.is_some() {
-            self.doubts.extend(choice.questions.iter().map(ToString::to_string));
+            let questions = choice.questions.iter();
+            self.doubts.extend(questions.map(|question| question.id().with(question.to_string())));
         } else if let Some(first) = self.undecided.first_mut() {
             first.hints.extend(choice.hint());
         }
@@ -155,7 +157,8 @@ impl Results {
     /// Adds every reason why the test cannot hold to those of the search, in the report's order.
     pub fn conclude(&mut self, test: &Settings) {
         if self.is_interrupted {
-            self.undecided = vec![Undecided::new("the test was interrupted".into())];
+            self.undecided =
+                vec![Undecided::new(ReasonId::Interrupted.with("the test was interrupted"))];
             self.has_doubts = true;
             self.sample = None;
             return;
@@ -171,7 +174,7 @@ impl Results {
         if self.has_plan {
             doubts.extend(unsatisfied_invariants(baseline, &self.coverage));
         }
-        doubts.retain(|doubt| self.undecided.iter().all(|known| known.reason != *doubt));
+        doubts.retain(|doubt| self.undecided.iter().all(|known| known.reason.text != doubt.text));
         self.undecided.extend(undecided_by_judgment(&self.coverage));
         self.undecided.extend(doubts.into_iter().map(Undecided::new));
         self.has_doubts = !self.undecided.is_empty();
@@ -185,7 +188,7 @@ impl Results {
             let reason = "after the faults, some inputs could not be judged; raise --idle";
             self.undecided.push(Undecided {
                 example: Some(example.clone()),
-                ..Undecided::new(reason.into())
+                ..Undecided::new(ReasonId::InputsNotJudged.with(reason))
             });
         }
         // Another shard may have the essential faults of a class.

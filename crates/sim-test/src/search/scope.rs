@@ -12,6 +12,7 @@ use crate::obstacle::instance_conflict;
 use crate::plan::{Plan, Scope};
 use crate::spec::{LONG_FAULTS, cause_hint, known_causes};
 use crate::trial::silent_member;
+use crate::undecided::{ReasonId, UndecidedReason};
 
 /// The classes that have faults at commits.
 const AT_COMMITS: [Class; 3] = [Class::Crashes, Class::Errors, Class::Outages];
@@ -123,17 +124,17 @@ impl Search<'_> {
     }
 
     /// Returns the reasons, known before the search, why some faults cannot be injected.
-    pub(super) fn doubts(&self, baseline: &Baseline) -> Vec<String> {
+    pub(super) fn doubts(&self, baseline: &Baseline) -> Vec<UndecidedReason> {
         let test = self.context.test;
         let mut reasons = Vec::new();
         let has_consumer =
             test.processes.iter().any(|process| baseline.history.is_consumer(&process.name));
         if !baseline.can_coexist && has_consumer && self.is_chosen(Action::Pause) {
-            reasons.push(format!(
+            reasons.push(ReasonId::NoSecondInstance.with(format!(
                 "a paused instance could not be replaced, because two instances cannot run at \
                  once; {}",
                 instance_conflict(test, baseline.fixed_port)
-            ));
+            )));
         }
         let mut required: Vec<Action> = Vec::new();
         for action in self.impossible_actions() {
@@ -144,12 +145,12 @@ impl Search<'_> {
         }
         if !required.is_empty() {
             let names: Vec<&str> = required.into_iter().map(Action::name).collect();
-            reasons.push(format!(
+            reasons.push(ReasonId::ImpossibleOnKafka.with(format!(
                 "a proxy in front of this cluster cannot cause the faults {}; pass --skip {} to \
                  test without them",
                 names.join(", "),
                 names.join(",")
-            ));
+            )));
         }
         reasons
     }
@@ -159,15 +160,15 @@ impl Search<'_> {
         &self,
         baseline: &Baseline,
         coverage: &Coverage,
-    ) -> Option<String> {
+    ) -> Option<UndecidedReason> {
         let test = self.context.test;
         let process = silent_member(test, &baseline.history)?;
         let needs_commits = AT_COMMITS.iter().any(|class| test.classes.contains(class));
         (needs_commits && !coverage.keeps_offsets_elsewhere(process)).then(|| {
-            format!(
+            ReasonId::MemberNeverCommits.with(format!(
                 "{process} is a member of a group but did not commit, so no fault could be placed \
                  at a commit; shorten its commit interval"
-            )
+            ))
         })
     }
 }

@@ -15,7 +15,7 @@ use super::{SearchOptions, Spec};
 use crate::claim::Kind;
 
 /// The keys of `[test]` that belong to [`SearchOptions`].
-const OPTION_KEYS: &[&str] = &[
+pub const OPTION_KEYS: &[&str] = &[
     "accept",
     "containers",
     "liveness",

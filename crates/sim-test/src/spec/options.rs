@@ -55,7 +55,7 @@ pub struct Spec {
     /// The number of instances of the application [default: 1].
     #[arg(long, value_name = "N")]
     pub instances: Option<u32>,
-    /// How long to search, in real time. The essential faults (see below) may take half as long
+    /// How long to search, in real time. The essential faults may take half as long
     /// again, and confirming a failure takes longer. `essential` tests only those, and `full` the
     /// whole plan, however long that takes [default: 2m, and up to 20m for the essential faults].
     #[arg(long, value_name = "TIME|essential|full")]
@@ -102,7 +102,7 @@ pub struct Spec {
     #[arg(long, value_name = "[TOPIC=]FILE", help_heading = "Schemas")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub schema: Vec<String>,
-    /// The same for the keys.
+    /// The schema of the keys of the inputs, in the same form as --schema.
     #[arg(long, value_name = "[TOPIC=]FILE", help_heading = "Schemas")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub key_schema: Vec<String>,
@@ -299,7 +299,7 @@ pub struct SearchOptions {
     #[serde(skip_serializing)]
     pub keep_going: bool,
     /// Leave out a kind of fault, such as `pause` or `long-faults`, a known cause, such as `acks`,
-    /// or the claim `stuck`. The names are listed below.
+    /// or the claim `stuck`. `sim describe` lists the faults and the causes.
     #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = "Search")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub skip: Vec<String>,

@@ -4,7 +4,7 @@ use super::has_result;
 use crate::baseline::Baseline;
 use crate::diagnosis::{Cause, container_fact};
 use crate::search::{Finding, Search, SearchError};
-use crate::trial::{Context, Finished};
+use crate::trial::Finished;
 use crate::verdict::judge;
 
 /// One trial may pass by chance.
@@ -31,11 +31,10 @@ impl Search<'_> {
             }
             let mut test = self.context.test.clone();
             test.ruled_out = Some(cause);
-            let schedule = trial.history.schedule;
-            let search =
-                Search { context: &Context { test: &test, schedule, ..*self.context }, ..*self };
             let activity = format!("testing for the cause {}", cause.id());
-            let trials = search.repeat(baseline, faults, times, &activity)?;
+            let trials = self.with_test(&test, trial, |search| {
+                search.repeat(baseline, faults, times, &activity)
+            })?;
             if trials.len() == times && trials.iter().all(passes) {
                 diagnosis.narrow_to(cause, trial);
                 break;

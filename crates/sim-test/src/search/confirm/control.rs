@@ -22,6 +22,7 @@ use crate::search::scheduler::run_one_until;
 use crate::search::shrink::has_workload;
 use crate::search::{Search, SearchError, Undecided};
 use crate::trial::{End, Finished, Job, run_with_faults};
+use crate::undecided::ReasonId;
 use crate::verdict::{Violation, judge};
 
 /// A control that takes more real time leaves the test undecided.
@@ -178,7 +179,7 @@ impl Doubtful {
         rounds_of(&faults, 0).into_iter().cycle().take(count).collect()
     }
 
-    fn undecided(&self, observation: &str, example: Option<Example>) -> Undecided {
+    fn undecided(&self, id: ReasonId, observation: &str, example: Option<Example>) -> Undecided {
         let alternative = match self.violation {
             Violation::Claim(kind) => format!("those inputs are {}", kind.key()),
             Violation::Invariant(_) | Violation::Check => "the check has found a failure".into(),
@@ -189,7 +190,7 @@ impl Doubtful {
         );
         let hint = "to test with fewer inputs, pass --skip steady-input,backlog";
         let hints = Vec::from_iter(has_many_inputs(&self.faults).then(|| hint.into()));
-        Undecided { reason, example, faults: self.faults.clone(), hints }
+        Undecided { reason: id.with(reason), example, faults: self.faults.clone(), hints }
     }
 }
 
@@ -238,7 +239,7 @@ impl Search<'_> {
         if failure.may_be_rate_limited {
             let observation =
                 "under load, inputs have no output after a successful call, as with a rate limit";
-            let undecided = failure.undecided(observation, None);
+            let undecided = failure.undecided(ReasonId::RateLimit, observation, None);
             return Ok(Some(InputLimit { violation, inputs: None, undecided }));
         }
         let most = if failure.is_temporary { MAX_INPUTS_IF_TEMPORARY } else { usize::MAX };
@@ -246,7 +247,8 @@ impl Search<'_> {
         let rounds = failure.control_rounds(baseline, needed);
         let control = self.run_control(baseline, &rounds)?;
         if (self.console.is_interrupted)() {
-            let undecided = failure.undecided("the trial without faults was interrupted", None);
+            let observation = "the trial without faults was interrupted";
+            let undecided = failure.undecided(ReasonId::Interrupted, observation, None);
             return Ok(Some(InputLimit { violation, inputs: None, undecided }));
         }
         let Some(trial) = control else { return Ok(None) };
@@ -256,7 +258,7 @@ impl Search<'_> {
             let observation =
                 format!("even without faults, the outputs change after about {inputs} inputs");
             let example = Example { round: trial.rounds.len() - 1, trial };
-            let undecided = failure.undecided(&observation, Some(example));
+            let undecided = failure.undecided(ReasonId::InputLimit, &observation, Some(example));
             return Ok(Some(InputLimit { violation, inputs: Some(inputs), undecided }));
         }
         let unfinished = trial.rounds.iter().find(|round| !round.is_complete);
@@ -272,7 +274,7 @@ impl Search<'_> {
         Ok(Some(InputLimit {
             violation,
             inputs: Some(inputs),
-            undecided: failure.undecided(&observation, None),
+            undecided: failure.undecided(ReasonId::InputLimit, &observation, None),
         }))
     }
 }

@@ -46,7 +46,10 @@ impl Search<'_> {
     fn print_reproduction(&self, suspect: &Suspect, failure: &Suspect, attempt: &Attempt) {
         let diagnosis = &failure.diagnosis;
         let faults = describe_all(&attempt.faults);
-        (self.console.line)(&format!("reproduced: {} after {faults}", diagnosis.summary));
+        (self.console.line)(&format!(
+            "reproduced: in another trial, {} after {faults}",
+            diagnosis.summary
+        ));
         if diagnosis.cause == suspect.diagnosis.cause && diagnosis.cause != Cause::Unknown {
             (self.console.line)(&format!("cause in both trials: {}", diagnosis.explanation));
         }

@@ -32,8 +32,9 @@ use crate::fault::{Action, Fault, InputState, Target, When, describe_all};
 use crate::pace::Pace;
 use crate::plan::{Case, Position, states_at_kill};
 use crate::report::describe_rounds;
-use crate::spec::Accepted;
+use crate::spec::{Accepted, Test};
 use crate::trial::{self, Context, End, Finished, Job, State, run_with_faults};
+use crate::undecided::{ReasonId, UndecidedReason};
 use crate::verdict::{Judgment, Violation, judge};
 
 const RERUNS: usize = 3;
@@ -59,17 +60,17 @@ impl Suspect {
         self.acceptance.is_complete() || self.diagnosis.is_skipped_by(causes)
     }
 
-    pub fn describe_unconfirmed(&self) -> String {
+    pub fn describe_unconfirmed(&self) -> UndecidedReason {
         let hint = if self.example.trial.history.clock.is_simulated() {
             "; if the simulated clock has caused that, pass --clock real"
         } else {
             ""
         };
-        format!(
+        ReasonId::NotReproduced.with(format!(
             "in one trial, {} after {}, and no rerun has confirmed it{hint}",
             self.diagnosis.summary,
             describe_all(self.example.faults())
-        )
+        ))
     }
 
     /// Returns the number of its case.
@@ -213,6 +214,17 @@ impl Search<'_> {
             self.note_failure(suspect.describe_unconfirmed());
         }
         suspects
+    }
+
+    /// Runs some work with a changed test, and with the schedule of a trial.
+    fn with_test<T>(
+        &self,
+        test: &Test,
+        trial: &Finished,
+        work: impl FnOnce(&Search<'_>) -> T,
+    ) -> T {
+        let schedule = trial.history.schedule;
+        work(&Search { context: &Context { test, schedule, ..*self.context }, ..*self })
     }
 
     fn repeat(

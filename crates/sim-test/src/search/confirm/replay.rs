@@ -13,6 +13,7 @@ use crate::report::number;
 use crate::search::kafka::PAUSE_CAVEAT;
 use crate::search::{Finding, Results, Search, SearchError, Undecided};
 use crate::trial::{End, Finished};
+use crate::undecided::ReasonId;
 use crate::verdict::{Violation, judge};
 
 const REPLAYING: &str = "replaying the faults";
@@ -43,11 +44,15 @@ impl Series {
     fn undecided(&self) -> Option<Undecided> {
         let trial = self.trials.first().filter(|_| self.decided().is_none())?;
         let reason = match (&trial.end, trial.rounds.iter().find_map(|round| round.miss)) {
-            (End::Stalled(reason) | End::Aborted(reason), _) => reason.clone(),
-            (End::Settled, Some(miss)) => {
-                format!("a fault had no effect: {}; search again without --replay", miss.text())
+            (End::Stalled(reason), _) => reason.clone(),
+            (End::Aborted(progress), _) => ReasonId::OutOfTime.with(progress),
+            (End::Settled, Some(miss)) => miss.id().with(format!(
+                "a fault had no effect: {}; search again without --replay",
+                miss.text()
+            )),
+            (End::Settled, None) => {
+                ReasonId::ReplayIncomplete.with("one trial could not run all rounds of the file")
             }
-            (End::Settled, None) => "one trial could not run all rounds of the file".into(),
         };
         Some(Undecided { example: Some(last_round(trial)), ..Undecided::new(reason) })
     }

@@ -6,7 +6,7 @@ use crate::claim::Kind;
 use crate::code::Threads;
 use crate::diagnosis::Cause;
 use crate::search::{Finding, Search, SearchError};
-use crate::trial::{Context, Note};
+use crate::trial::Note;
 use crate::verdict::Violation;
 
 impl Search<'_> {
@@ -27,10 +27,10 @@ impl Search<'_> {
         }
         let mut test = self.context.test.clone();
         test.dumps_threads = true;
-        let schedule = trial.history.schedule;
-        let search =
-            Search { context: &Context { test: &test, schedule, ..*self.context }, ..*self };
-        if let Some(rerun) = search.repeat(baseline, faults, 1, "taking a thread dump")?.pop() {
+        let mut reruns = self.with_test(&test, trial, |search| {
+            search.repeat(baseline, faults, 1, "taking a thread dump")
+        })?;
+        if let Some(rerun) = reruns.pop() {
             finding.threads = Threads::read(&rerun);
             trial.log.extend(Threads::dump_of(&rerun).into_iter().map(|note| Note {
                 at: hang.at,

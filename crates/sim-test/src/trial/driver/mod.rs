@@ -54,6 +54,7 @@ use crate::queries::{Checker, KnownColumns, Occasion};
 use crate::sink::{Sink, write_inputs};
 use crate::source::{CommandSource, HttpSource, Source, StepRunner, TopicSource};
 use crate::spec::{Test, Transport};
+use crate::undecided::UndecidedReason;
 
 /// The longest time between two looks at the processes and the logs.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -80,7 +81,7 @@ pub struct Shared {
     /// The distinct lines to show while trials run.
     pub warnings: Mutex<Vec<String>>,
     /// The first failure that any trial has shown. The test cannot hold after it.
-    pub first_failure: Mutex<Option<String>>,
+    pub first_failure: Mutex<Option<UndecidedReason>>,
 }
 
 impl Shared {

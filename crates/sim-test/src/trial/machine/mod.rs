@@ -332,7 +332,7 @@ impl<'a> Trial<'a> {
         let end = match stop {
             None => End::Settled,
             Some(Stop::Stalled(stall)) => End::Stalled(app.explain(stall, &evidence)),
-            Some(Stop::Aborted) => End::Aborted(app.explain(Stall::NoProgress, &evidence)),
+            Some(Stop::Aborted) => End::Aborted(app.explain(Stall::NoProgress, &evidence).text),
             Some(Stop::Fatal(fatal)) => return Err(fatal),
         };
         let Evidence { log, mut observations, .. } = evidence;

@@ -10,18 +10,27 @@ use crate::call::TableName;
 use crate::history::{EventKind, StepResult, Trace};
 use crate::trial::error::Stall;
 use crate::trial::record::{Note, Observations};
+use crate::undecided::{ReasonId, UndecidedReason};
 
 /// What Kafka's clients print if the brokers lack a protocol, and what the user can do.
-const UNSUPPORTED: [(&[&str], &str); 2] = [
-    (
-        &["SHARE_GROUP_HEARTBEAT", "share group protocol"],
-        "it uses a share group (KIP-932), which seedlog does not support",
-    ),
-    (
-        &["STREAMS_GROUP_HEARTBEAT", "STREAMS group protocol"],
-        "it uses group.protocol=streams (KIP-1071), which seedlog does not support; set \
-         group.protocol=classic",
-    ),
+struct Unsupported {
+    patterns: [&'static str; 2],
+    id: ReasonId,
+    text: &'static str,
+}
+
+const UNSUPPORTED: [Unsupported; 2] = [
+    Unsupported {
+        patterns: ["SHARE_GROUP_HEARTBEAT", "share group protocol"],
+        id: ReasonId::ShareGroup,
+        text: "it uses a share group (KIP-932), which seedlog does not support",
+    },
+    Unsupported {
+        patterns: ["STREAMS_GROUP_HEARTBEAT", "STREAMS group protocol"],
+        id: ReasonId::StreamsProtocol,
+        text: "it uses group.protocol=streams (KIP-1071), which seedlog does not support; set \
+               group.protocol=classic",
+    },
 ];
 
 fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
@@ -39,11 +48,12 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    fn unsupported_protocol(&self) -> Option<&'static str> {
+    fn unsupported_protocol(&self) -> Option<UndecidedReason> {
         let lines = self.log.iter().map(|note| &note.message);
         lines.filter(|line| line.contains("support")).find_map(|line| {
             let mentions = |patterns: &[&str]| patterns.iter().any(|mark| line.contains(mark));
-            UNSUPPORTED.iter().find(|(patterns, _)| mentions(patterns)).map(|(_, text)| *text)
+            let protocol = UNSUPPORTED.iter().find(|protocol| mentions(&protocol.patterns))?;
+            Some(protocol.id.with(protocol.text))
         })
     }
 
@@ -55,24 +65,28 @@ impl Evidence {
 }
 
 impl App<'_> {
-    pub fn explain(&self, stall: Stall, evidence: &Evidence) -> String {
+    pub fn explain(&self, stall: Stall, evidence: &Evidence) -> UndecidedReason {
         match stall {
-            Stall::NoCoordinators => "the cluster did not get its coordinators".into(),
-            Stall::SinkNotEmpty => "the sink has tokens before any input".into(),
+            Stall::NoCoordinators => {
+                ReasonId::NoCoordinators.with("the cluster did not get its coordinators")
+            }
+            Stall::SinkNotEmpty => {
+                ReasonId::SinkNotEmpty.with("the sink has tokens before any input")
+            }
             Stall::NoProgress => self.stall_reason(evidence),
-            Stall::NeverIdle => {
-                format!("the application did not come to rest: {}", self.stall_reason(evidence))
-            }
-            Stall::Invariant => "an invariant was violated".into(),
+            Stall::NeverIdle => ReasonId::NeverIdle.with(format!(
+                "the application did not come to rest: {}",
+                self.stall_reason(evidence)
+            )),
+            Stall::Invariant => ReasonId::InvariantNotConfirmed.with("an invariant was violated"),
             Stall::KeepsExiting => self.exit_reason(evidence),
-            Stall::Queued(table) => {
-                format!("inputs stay in {}, and have no output", TableName::parse(&table))
-            }
-            Stall::AbortedTooEarly(instance) => format!(
+            Stall::Queued(table) => ReasonId::QueuedInputs
+                .with(format!("inputs stay in {}, and have no output", TableName::parse(&table))),
+            Stall::AbortedTooEarly(instance) => ReasonId::AbortedTooEarly.with(format!(
                 "{instance} tried to commit the transaction of a stopped instance after the test \
                  had aborted it; raise --idle, or use --kafka"
-            ),
-            Stall::Unreadable(reason) => reason,
+            )),
+            Stall::Unreadable(reason) => ReasonId::UnreadableData.with(reason),
         }
     }
 
@@ -89,100 +103,111 @@ impl App<'_> {
         text
     }
 
-    fn exit_reason(&self, evidence: &Evidence) -> String {
+    fn exit_reason(&self, evidence: &Evidence) -> UndecidedReason {
         let last = self.history.events.iter().rev().find_map(|event| {
             let EventKind::Exited(how) = &event.kind else { return None };
             Some(format!("{} {how}", event.instance))
         });
-        let reason = evidence.unsupported_protocol().map(Into::into).or(last).unwrap_or_default();
+        let exit = ReasonId::KeepsExiting.with(last.unwrap_or_default());
+        let reason = evidence.unsupported_protocol().unwrap_or(exit);
         let has_read = self.history.inputs.iter().any(|trace| !trace.fetches.is_empty());
         let when = if has_read { "finishes" } else { "reads" };
-        format!("the application keeps exiting before it {when} a record: {reason}")
+        reason.prefixed(&format!("the application keeps exiting before it {when} a record: "))
     }
 
-    fn stall_reason(&self, evidence: &Evidence) -> String {
+    fn stall_reason(&self, evidence: &Evidence) -> UndecidedReason {
         let App { test, history, .. } = self;
         let done = history.inputs.iter().filter(|trace| has_output(test, trace)).count();
         let rejected = history.inputs.iter().filter_map(|trace| trace.failure());
         if test.transport.needs_server() && history.server.is_none() {
             let ports = list(&evidence.observations.ports);
             let others = if ports.is_empty() { ports } else { format!("; it listens on {ports}") };
-            format!(
+            ReasonId::NotListening.with(format!(
                 "the application did not listen on the port in PORT, SERVER_PORT and \
                  {{http-port}}{others}"
-            )
+            ))
         } else if let Some(event) =
             history.steps.first_event(StepResult::Failed).filter(|_| self.baseline.is_none())
         {
-            event.text.clone()
+            ReasonId::StepFailed.with(&event.text)
         } else if !history.inputs.iter().any(Trace::is_accepted)
             && let Some(reason) = rejected.min()
         {
-            self.explain_rejection(reason)
+            ReasonId::NoInputAccepted.with(self.explain_rejection(reason))
         } else if history.clients.is_empty() {
             self.explain_no_connection(evidence)
         } else if !self.has_fetched_from_inputs() && !test.inputs.is_empty() {
-            let fetches = history.requests.keys().filter(|kind| kind.api == Api::Fetch);
-            let others = list(fetches.filter_map(|kind| kind.topic.as_ref()));
-            let reason = match evidence.unsupported_protocol() {
-                Some(reason) => format!(": {reason}"),
-                None if others.is_empty() => String::new(),
-                None => format!("; it fetched from {others}"),
-            };
-            format!(
-                "the application never fetched from {}{reason}",
-                list(test.inputs.iter().map(|topic| &topic.name))
-            )
+            self.explain_no_fetch(evidence)
         } else if !self.have_all_started() {
-            "an instance did not start".into()
+            ReasonId::InstanceNotStarted.with("an instance did not start")
         } else if let Some(partition) = self.unread(false) {
-            format!("the application did not read {partition} to its end")
+            ReasonId::UnreadPartition
+                .with(format!("the application did not read {partition} to its end"))
         } else if !history.unreadable.is_empty() {
-            "the application left a transaction open".into()
+            ReasonId::TransactionLeftOpen.with("the application left a transaction open")
         } else if self.status.has_calls_in_flight {
-            "a statement or an HTTP call got no response; it may be waiting for a lock".into()
+            ReasonId::WaitingForLock
+                .with("a statement or an HTTP call got no response; it may be waiting for a lock")
         } else if test.has_stores()
             && self.status.tables_read_at.is_none()
             && self.clock.idle() >= test.idle
         {
-            "the tables could not be read, because the application keeps them locked".into()
+            ReasonId::WaitingForLock
+                .with("the tables could not be read, because the application keeps them locked")
         } else if let Some(rows) = history.rest_failure().filter(|_| done > 0) {
-            format!(
+            ReasonId::InvariantNotConfirmed.with(format!(
                 "the invariant {:?} still had a row with {}",
                 test.queries[rows.invariant].invariant.name, rows.rows[0]
-            )
+            ))
         } else if let Some(failure) = history.check_failure() {
-            format!("the check command {failure}")
+            ReasonId::CheckFailed.with(format!("the check command {failure}"))
         } else if let Some(process) = silent_member(test, history).filter(|_| done > 0) {
-            format!("{process} is a member of a group, and has not committed an offset")
+            ReasonId::UncommittedInputs
+                .with(format!("{process} is a member of a group, and has not committed an offset"))
         } else if (done == 0 || awaits_topics(test, history)) && !test.has_sink() {
             self.explain_no_output(evidence)
         } else if done == history.inputs.len() || (done == 0 && !history.checks.is_empty()) {
-            "the application had not committed all inputs".into()
+            ReasonId::UncommittedInputs.with("the application had not committed all inputs")
         } else if history.offsets.is_empty() {
-            format!(
+            ReasonId::UnprovenLoss.with(format!(
                 "{done} of {} inputs have an output; the application commits no offsets and \
                  delivered no later input, so a loss cannot be proven",
                 history.inputs.len()
-            )
+            ))
         } else {
             let all = history.inputs.len();
-            format!("{done} of {all} inputs have an output, and no commit has passed the others")
+            ReasonId::UncommittedInputs.with(format!(
+                "{done} of {all} inputs have an output, and no commit has passed the others"
+            ))
         }
     }
 
-    fn explain_no_connection(&self, evidence: &Evidence) -> String {
+    fn explain_no_fetch(&self, evidence: &Evidence) -> UndecidedReason {
+        let inputs = list(self.test.inputs.iter().map(|topic| &topic.name));
+        let text = format!("the application never fetched from {inputs}");
+        let fetches = self.history.requests.keys().filter(|kind| kind.api == Api::Fetch);
+        let others = list(fetches.filter_map(|kind| kind.topic.as_ref()));
+        match evidence.unsupported_protocol() {
+            Some(reason) => reason.prefixed(&format!("{text}: ")),
+            None if others.is_empty() => ReasonId::NeverFetched.with(text),
+            None => ReasonId::NeverFetched.with(format!("{text}; it fetched from {others}")),
+        }
+    }
+
+    fn explain_no_connection(&self, evidence: &Evidence) -> UndecidedReason {
         let peers = evidence.other_peers();
         match &evidence.protocol_error {
-            Some(error) => format!("the application never connected; {error}"),
-            None if self.supervisor.is_busy && peers.is_empty() => {
-                "the application was still using the CPU, and had not connected yet".into()
+            Some(error) => {
+                ReasonId::NeverConnected.with(format!("the application never connected; {error}"))
             }
-            None => format!("the application never connected to Kafka{peers}"),
+            None if self.supervisor.is_busy && peers.is_empty() => ReasonId::SlowStart
+                .with("the application was still using the CPU, and had not connected yet"),
+            None => ReasonId::NeverConnected
+                .with(format!("the application never connected to Kafka{peers}")),
         }
     }
 
-    fn explain_no_output(&self, evidence: &Evidence) -> String {
+    fn explain_no_output(&self, evidence: &Evidence) -> UndecidedReason {
         let App { test, history, .. } = self;
         let written = history
             .logs
@@ -198,11 +223,17 @@ impl App<'_> {
             list(&test.outputs)
         };
         if !outputs.is_empty() {
-            format!("no record in {named} contains the token of an input")
+            ReasonId::NoToken.with(format!("no record in {named} contains the token of an input"))
         } else if others.is_empty() {
-            format!("the application produced nothing in {named}{}", evidence.other_peers())
+            ReasonId::NoOutput.with(format!(
+                "the application produced nothing in {named}{}",
+                evidence.other_peers()
+            ))
         } else {
-            format!("the application produced nothing in {named}; it wrote to {}", list(others))
+            ReasonId::NoOutput.with(format!(
+                "the application produced nothing in {named}; it wrote to {}",
+                list(others)
+            ))
         }
     }
 }

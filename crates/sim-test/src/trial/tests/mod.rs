@@ -169,7 +169,7 @@ fn second(number: u64) -> Instant {
 #[track_caller]
 fn assert_stalled(trial: &Finished, expected: &str) {
     let end = &trial.end;
-    assert!(matches!(end, Ending::Stalled(reason) if reason.contains(expected)), "{end:?}");
+    assert!(matches!(end, Ending::Stalled(reason) if reason.text.contains(expected)), "{end:?}");
 }
 
 #[test]
