@@ -31,6 +31,8 @@ pub struct Found {
     pub assumptions: Vec<String>,
     pub other_profiles: BTreeSet<String>,
     pub development: Option<&'static str>,
+    /// The line of a build file that selects an old Java client.
+    pub client_version: Option<Origin>,
 }
 
 impl ConfigFile {
@@ -172,6 +174,7 @@ impl Found {
             assumptions: self.assumptions,
             other_profiles: self.other_profiles,
             development: self.development,
+            client_version: self.client_version,
             locations,
         }
     }

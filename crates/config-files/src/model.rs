@@ -144,6 +144,7 @@ pub struct ConfigFile {
     pub other_profiles: BTreeSet<String>,
     /// Why its brokers seem to be for development, as a clause.
     pub development: Option<&'static str>,
+    pub(crate) client_version: Option<Origin>,
     pub(crate) locations: Locations,
 }
 

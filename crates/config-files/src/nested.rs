@@ -20,8 +20,7 @@ const OTHER_NAMES: &str =
     "metadata.broker.list auto.commit.enable min.insync.replicas replication.factor";
 /// The mappings that together configure one client, by their letters.
 const HALVES: &str = "rdkafkaconf rdkafkaconfig topicconf topicconfig globalconf globalconfig";
-const UNKNOWN: &str = "may affect delivery, but the program that reads it is not known; check a \
-    properties file with Kafka's names instead, or run the program with `sim test`";
+const UNKNOWN: &str = "may affect delivery, but the program that reads it is not known";
 const MAX_SECTIONS: usize = 200;
 
 /// A key, split into the path of its mapping and its name.
@@ -89,7 +88,9 @@ pub fn read(source: &Source, options: &Options) -> Vec<Found> {
                 key.is_about_delivery() || is_client && may_affect_delivery(key.name)
             });
             for key in keys {
-                rest.unread_pair(key.pair, UNKNOWN);
+                let Pair { key: path, location, .. } = key.pair;
+                let name = if quotable(path).is_empty() { key.name } else { path };
+                rest.unread(&location.origin, name, UNKNOWN);
             }
         }
     }

@@ -50,7 +50,7 @@ impl Client {
         let name = self.library.name;
         match self.version.filter(|version| !self.library.former.is_empty() && version.major < 3) {
             Some(_) if self.ecosystem == Ecosystem::Jvm => "the Java client before 3.0".into(),
-            Some(version) => format!("{name} {version}"),
+            Some(_) => format!("{name} before 3.0"),
             None => name.into(),
         }
     }
@@ -104,8 +104,8 @@ impl Client {
                  set it where the {role} is created, or run `sim test`"
             ),
             Doubt::Version => format!(
-                "its default changed in version 3 of the client, and no file pins {library}; \
-                 set it, or pin the version"
+                "its default changed in version 3 of the client, and no file selects one \
+                 version of {library}; set it, or pin the version"
             ),
             Doubt::NoGroup => "this consumer has no group, so its code decides where it resumes; \
                  run `sim test`"
@@ -114,9 +114,10 @@ impl Client {
                 "{library} is a dependency, but no code that creates its client was found; \
                  run `sim test`"
             ),
-            Doubt::UnknownLibrary => "the settings of this Kafka library are not read; \
-                 run `sim test`"
-                .into(),
+            Doubt::UnknownLibrary => format!(
+                "the settings of {} are not read; run `sim test`",
+                self.package.as_deref().unwrap_or("this Kafka library")
+            ),
         };
         Some(format!("{} is unknown: {reason}", key.name()))
     }

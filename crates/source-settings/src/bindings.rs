@@ -176,9 +176,29 @@ impl<'a> Resolver<'a> {
                 .into_iter()
                 .filter(|shared| !is_local || shared.name.source.index == name.source.index),
         );
+        if name.is(Class::Word) && name.qualifier().is_none_or(|owner| is_listed(SELF, owner)) {
+            found.extend(self.overrides(name));
+        }
         // A Go variable that is only assigned in a branch may keep its zero value.
         if is_local && found.len() == 1 && name.source.ecosystem == Ecosystem::Go {
             found.push(Binding { name, value: Bound::Unknown });
+        }
+        found
+    }
+
+    /// Returns what subclasses assign to a field.
+    fn overrides(&self, field: Span<'a>) -> Vec<Binding<'a>> {
+        let all = self.program.everywhere(field.text()).iter().take(MAX_OCCURRENCES).copied();
+        let is_member = |other: &Span<'a>| match other.qualifier() {
+            Some(owner) => is_listed(SELF, owner),
+            None => other.function().is_none_or(|function| function.at.before(1) == "class"),
+        };
+        let others = all.filter(|other| other.source.index != field.source.index);
+        let members = others.filter(|other| is_member(other) && !is_field(*other));
+        let mut found = Vec::from_iter(members.filter_map(binding));
+        if !found.is_empty() {
+            let subclasses = self.program.subclass_sources(field.source);
+            found.retain(|binding| subclasses.contains(&binding.name.source.index));
         }
         found
     }
@@ -248,6 +268,12 @@ impl<'a> Resolver<'a> {
             let is_literal =
                 |value: &Span| value.len() <= 2 && !value.is_null() && value.code() != "{";
             values.push(default.filter(is_literal).map_or(Bound::Unknown, Bound::Expression));
+        }
+        let is_followed =
+            self.stack.iter().any(|call| call.function.at.position() == function.at.position());
+        // The calls of a constructor by its subclasses have another name.
+        if !is_followed && self.program.has_subclass(function.name) {
+            values.push(Bound::Unknown);
         }
         Some(values.into_iter().map(|value| Binding { name, value }).collect())
     }

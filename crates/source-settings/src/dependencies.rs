@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::build_text::{lines, words};
 use crate::files::{Ecosystem, Kind, ancestors, base_name, described_module, kind};
 use crate::libraries::{CLIENT_WORDS, HELPER_WORDS, LIBRARIES};
 use crate::library::Library;
-use crate::model::{Input, Place, Version};
-use crate::text::{contains_any, is_listed, last_name, letters};
+use crate::model::{DeclaredVersion, Input, Place, Version};
+use crate::text::{contains_any, is_listed};
+use crate::versions::{java_client_version, stated_version, version};
 
 pub struct Dependency {
-    name: String,
+    pub name: String,
     /// `None` if it is not known.
     pub library: Option<&'static Library>,
     version: Option<Version>,
@@ -24,47 +26,6 @@ pub struct Builds<'a> {
     pub dependencies: BTreeMap<&'a str, Vec<Dependency>>,
     /// The packages that the repository builds itself, in lower case.
     own: BTreeSet<String>,
-}
-
-fn words(text: &str) -> impl Iterator<Item = &str> {
-    let is_separator =
-        |character: char| !character.is_alphanumeric() && !"._-/@$".contains(character);
-    text.split(is_separator).filter(|word| !word.is_empty())
-}
-
-fn version(word: &str) -> Option<Version> {
-    let mut numbers = word.trim_start_matches('v').split(['.', '-']);
-    Some(Version { major: numbers.next()?.parse().ok()?, minor: numbers.next()?.parse().ok()? })
-}
-
-/// Returns the lines in lower case. Comments, exclusions and the sections for tests are empty.
-fn lines(input: &Input) -> Vec<String> {
-    const SKIPPED: [[&str; 2]; 7] = [
-        ["<!--", "-->"],
-        ["/*", "*/"],
-        ["<exclusion", "</exclusion"],
-        ["\"scripts\"", "}"],
-        ["\"devdependencies\"", "}"],
-        ["\"require-dev\"", "}"],
-        ["\"peerdependencies\"", "}"],
-    ];
-    let mut end = None;
-    let mut is_for_tests = false;
-    let mut lines = Vec::new();
-    for line in input.text.to_ascii_lowercase().lines().map(str::trim) {
-        if line.starts_with(['<', '/', '"']) {
-            end = end.or_else(|| {
-                SKIPPED.iter().find(|[start, _]| line.starts_with(start)).map(|[_, end]| *end)
-            });
-        } else if line.starts_with('[') && line.ends_with(']') {
-            is_for_tests = contains_any(line, "dev- .dev. test scripts features mypy urls");
-        }
-        let is_skipped =
-            end.is_some() || is_for_tests || line.starts_with('#') || line.starts_with("//");
-        lines.push(if is_skipped { String::new() } else { line.into() });
-        end = end.filter(|end| !line.contains(end));
-    }
-    lines
 }
 
 fn known(name: &str, ecosystem: Ecosystem) -> Option<&'static Library> {
@@ -137,25 +98,6 @@ fn declared<'t>(file: &str, line: &'t str, ecosystem: Ecosystem) -> Vec<&'t str>
         Ecosystem::Other => vec![line],
         Ecosystem::DotNet | Ecosystem::Python | Ecosystem::Ruby => Vec::new(),
     }
-}
-
-/// Returns the version in the first of some lines, or in the `version` key of its entry.
-fn stated_version(lines: &[String], name: &str, is_lock: bool) -> Option<Version> {
-    let rest = lines[0].split_once(name)?.1.split([';', '#']).next()?;
-    let in_entry = || lines.iter().take(80).find(|line| words(line).next() == Some("version"));
-    if is_lock {
-        return words(rest).find_map(version).or_else(|| words(in_entry()?).find_map(version));
-    }
-    let rest = rest.split("\",").next()?;
-    let least = words(rest).find_map(version)?;
-    let is_bounded = contains_any(rest, &format!("<{} <{}", least.major, least.major + 1));
-    // No default has changed after a version 3, so such a lower bound is enough.
-    let is_known = if rest.contains(">=") || rest.starts_with('>') {
-        is_bounded || least.major >= 3
-    } else {
-        !rest.starts_with('<')
-    };
-    is_known.then_some(least)
 }
 
 impl<'a> Builds<'a> {
@@ -248,20 +190,18 @@ impl<'a> Builds<'a> {
     }
 
     /// Returns the version of a library. On the JVM, this is the version of `kafka-clients`.
-    pub fn version(&self, module: &str, library: &Library) -> Option<Version> {
+    pub fn version(&self, module: &str, library: &Library) -> Option<DeclaredVersion> {
         if library.ecosystem == Ecosystem::Jvm {
             let files = ancestors(module).filter_map(|module| self.files.get(module)).flatten();
-            return java_version(
-                &files.flat_map(|file| lines(file)).collect::<Vec<_>>().join("\n"),
-            );
+            return java_client_version(&Vec::from_iter(files.copied()));
         }
         ancestors(module).filter_map(|module| self.dependencies.get(module)).find_map(|all| {
             let same = all
                 .iter()
                 .filter(|found| found.library.is_some_and(|own| own.name == library.name));
-            same.filter(|found| found.version.is_some())
-                .min_by_key(|found| found.is_direct)?
-                .version
+            let pinned = same.filter(|found| found.version.is_some());
+            let Dependency { version, place, .. } = pinned.min_by_key(|found| found.is_direct)?;
+            Some(DeclaredVersion { version: *version, place: place.clone() })
         })
     }
 }
@@ -274,47 +214,4 @@ fn locked_name(line: &str) -> Option<&str> {
     Some(
         name.rsplit_once('@').map(|(name, _)| name).filter(|name| !name.is_empty()).unwrap_or(name),
     )
-}
-
-/// Returns the version that follows one of some names, directly or as a variable.
-fn version_after(words: &[&str], names: &str) -> Option<Version> {
-    let defined = |variable: &str| {
-        let wanted = [letters(variable), letters(last_name(variable))];
-        words
-            .windows(2)
-            .find_map(|pair| version(pair[1]).filter(|_| wanted.contains(&letters(pair[0]))))
-    };
-    let mut named = words.windows(2).filter(|pair| is_listed(names, pair[0]));
-    named.find_map(|pair| {
-        version(pair[1]).or_else(|| {
-            (pair[1].starts_with('$') || contains_any(pair[1], "version kafka boot"))
-                .then(|| defined(pair[1]))?
-        })
-    })
-}
-
-/// Returns the version of `kafka-clients`, or a version with the same defaults.
-fn java_version(text: &str) -> Option<Version> {
-    let is_syntax = |word: &&str| matches!(*word, "/artifactid" | "version" | "version.ref");
-    let text = text.replace("${", "$");
-    let words: Vec<&str> = words(&text).filter(|word| !is_syntax(word)).collect();
-    let clients =
-        "kafka-clients kafka-streams kafka-streams-scala kafka_2.11 kafka_2.12 kafka_2.13";
-    if let Some(found) =
-        version_after(&words, clients).or_else(|| version_after(&words, "kafka.version"))
-    {
-        // Confluent Platform 5 and 6 have Kafka 2.
-        return if matches!(found.major, 5 | 6) { version("2.8") } else { Some(found) };
-    }
-    // Each framework, and its first version with Kafka 3.
-    let frameworks = [
-        ["spring-boot-starter-parent spring-boot-dependencies org.springframework.boot", "2.6"],
-        ["spring-boot-gradle-plugin springbootversion spring-boot.version", "2.6"],
-        ["spring-kafka", "2.8"],
-        ["quarkus.platform.version quarkusplatformversion", "2.5"],
-        ["fs2-kafka", "3.0"],
-    ];
-    frameworks.iter().find_map(|[names, first]| {
-        version(if version_after(&words, names)? < version(first)? { "2.8" } else { "3.0" })
-    })
 }

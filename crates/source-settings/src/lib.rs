@@ -6,6 +6,7 @@
 
 mod advice;
 mod bindings;
+mod build_text;
 mod configuration;
 mod data;
 mod dependencies;
@@ -19,13 +20,19 @@ mod model;
 mod program;
 mod scan;
 mod sites;
+mod subclasses;
 mod syntax;
 #[cfg(test)]
 mod tests;
 mod text;
+mod versions;
 
 pub use files::{Ecosystem, is_input, is_source_file};
 pub use key::{Key, Role};
 pub use library::{Library, Preset};
-pub use model::{Client, Doubt, Findings, Input, Place, Relation, Setting, Value, Version};
+pub use model::{
+    Client, DeclaredVersion, Doubt, Findings, Input, Place, Relation, Setting, TopicRisk, Value,
+    Version,
+};
 pub use scan::scan;
+pub use versions::java_client_version;

@@ -203,8 +203,9 @@ pub const CLIENT_WORDS: &str = "kafka karafka sarama faust quixstreams faststrea
 
 /// The parts of the names of such packages that create no client for the application.
 pub const HELPER_WORDS: &str = "test mock junit embedded serializer serde schema avro otel \
-    opentelemetry instrumentation tracing trace health types stubs snappy lz4 zstd msk oauth \
-    admin hosting redist -sys -bom connect-api karafka-web karafka-core cloudevents-kafka";
+    opentelemetry instrumentation tracing trace prometheus diagnostics health types stubs snappy \
+    lz4 zstd msk oauth admin hosting redist -sys -bom connect-api karafka-web karafka-core \
+    cloudevents-kafka";
 
 pub static LIBRARIES: &[Library] = &[
     // config.go

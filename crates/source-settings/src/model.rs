@@ -25,6 +25,26 @@ pub struct Version {
     pub minor: u32,
 }
 
+/// What a build or lock file says about the version of a client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DeclaredVersion {
+    /// `None` if the file has versions with different defaults.
+    pub version: Option<Version>,
+    pub place: Place,
+}
+
+/// A line that may create a topic which loses records.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TopicRisk {
+    /// `replicas`, or the name of a topic setting.
+    pub setting: &'static str,
+    /// `None` if the value is computed.
+    pub value: Option<&'static str>,
+    pub place: Place,
+}
+
 /// Why the value of a setting is not known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Doubt {
@@ -81,6 +101,12 @@ pub struct Client {
     pub ecosystem: Ecosystem,
     pub library: &'static Library,
     pub version: Option<Version>,
+    /// The line that gives the version.
+    pub version_place: Option<Place>,
+    /// The name of the dependency, if its library is not known.
+    pub(crate) package: Option<String>,
+    /// The settings whose default is not the safest value, or depends on an unknown version.
+    pub risky_defaults: BTreeSet<Key>,
     pub role: Role,
     pub place: Place,
     /// A key that is absent has the default of the library's preset.
@@ -96,6 +122,7 @@ pub struct Findings {
     pub clients: Vec<Client>,
     /// The configuration files whose delivery settings were all traced to these clients.
     pub traced_files: BTreeSet<String>,
+    pub topic_risks: Vec<TopicRisk>,
 }
 
 impl Value {

@@ -76,6 +76,11 @@ impl<'a> Program<'a> {
             let count = call.shifted(1).inside().elements().len();
             prefer(&mut found, |function| function.parameters.elements().len() == count);
         }
+        let is_on_self = call.qualifier().is_none_or(|owner| is_listed(SELF, owner));
+        if is_on_self && all.len() > found.len() && all.len() <= MAX_OCCURRENCES / 10 {
+            let subclasses = self.subclass_sources(call.source);
+            found.extend(all.iter().filter(|other| subclasses.contains(&other.at.source.index)));
+        }
         found
     }
 

@@ -1,10 +1,12 @@
 //! Groups files into modules, and collects their clients.
 //!
 //! - `client` reads the settings of one client.
+//! - `topics` finds the topics that code creates.
 //! - `unread` finds the libraries for which no client was read.
 //! - `untraced` finds the settings that belong to no known client.
 
 mod client;
+mod topics;
 mod unread;
 mod untraced;
 
@@ -54,6 +56,8 @@ pub fn scan(inputs: &[Input], variables: &BTreeMap<String, String>) -> Findings 
         }
     }
     let mut findings = Findings::default();
+    let scripts = data.iter().filter(|input| input.name.ends_with(".sh"));
+    findings.topic_risks.extend(scripts.flat_map(|script| topics::in_script(script)));
     for (ecosystem, files) in ecosystems {
         let builds = Builds::read(&files.builds, ecosystem);
         let sources = files.parse(root, ecosystem);
@@ -72,6 +76,8 @@ pub fn scan(inputs: &[Input], variables: &BTreeMap<String, String>) -> Findings 
         let mut clients = by_module.concat();
         clients.extend(unread::clients(&clients, &files, &builds, &context, ecosystem));
         findings.clients.extend(clients);
+        let risks = sources.iter().flat_map(|source| topics::in_source(&program, source));
+        findings.topic_risks.extend(risks);
         findings.traced_files.extend(context.data.traced_files());
     }
     findings
@@ -166,10 +172,10 @@ fn clients<'a>(
             client.role == site.constructor.role && client.library.name == site.library.name
         };
         if site.constructor.takes != Takes::Nothing || !clients.iter().any(is_same_kind) {
-            let version = *versions
+            let version = versions
                 .entry(site.library.name)
                 .or_insert_with(|| builds.version(module, site.library));
-            clients.extend(client::read(context, site, version));
+            clients.extend(client::read(context, site, version.as_ref()));
         }
     }
     if builds.has_remote_configuration(module) {

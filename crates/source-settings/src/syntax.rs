@@ -186,6 +186,7 @@ impl<'a> Source<'a> {
             return Some(Declaration { name, at, parameters, body: body.start..body.end });
         }
         let is_declared = is_def
+            || previous == "." && self.code(at.wrapping_sub(3)) == "fun"
             || matches!(previous, "func" | "fn" | "fun" | "function" | "class")
             || self.ecosystem == Ecosystem::Go
                 && previous == ")"

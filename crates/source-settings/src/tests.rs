@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use crate::{Client, Input, Key, Value, scan};
+use crate::{Client, Doubt, Input, Key, Value, scan};
 
 /// Scans files that each start with a line `--- NAME`.
 fn clients(files: &str) -> Vec<Client> {
@@ -300,4 +300,115 @@ fn a_setting_has_a_place_and_a_fix_but_no_source_text() {
     assert_eq!(acks.place.to_string(), "a.py:3");
     assert_eq!(all[0].fix(Key::Acks, "all").unwrap(), "set acks to \"all\"");
     assert!(!format!("{all:?}").contains("hunter2"));
+}
+
+#[test]
+fn a_version_has_its_line_and_is_not_guessed() {
+    check(
+        Key::Acks,
+        "--- a.py\nimport kafka\nkafka.KafkaProducer()\n--- requirements.txt\nkafka-pythonCODE\n",
+        &[["1", "<2.0.4"], ["1", "<3"], ["1", ">=1.4,<2.1"], ["?", "<4"], ["all", ">=3.0,<4"]],
+    );
+    let files = "--- A.kt\nval p = KafkaProducer<A, B>(Properties())\n--- build.gradle\nCODE\n";
+    check(
+        Key::Acks,
+        files,
+        &[
+            ["?", "api 'o:kafka-clients:2.8.1'\napi 'o:kafka-clients:3.7.1'"],
+            ["all", "api 'o:opentelemetry-kafka-clients-2.6:2.9'\nspringBootVersion = '3.3.0'"],
+            ["?", "springBootVersion = '2.5.0'\napi 'o:spring-kafka:2.9.0'"],
+        ],
+    );
+    let all = clients(&files.replace("CODE", "\nv = '2.8.1'\napi \"o:kafka-clients:$v\""));
+    assert_eq!(all[0].version_place.as_ref().unwrap().to_string(), "build.gradle:2");
+}
+
+#[test]
+fn a_subclass_may_change_a_setting() {
+    let files = "--- base.js\nconst K = require('node-rdkafka')\nclass Base {\n\
+        open() { new K.Producer({}, { acks: this.level() }) }\nlevel() { return 'all' }\n}\n\
+        --- other/a.js\nCODE";
+    let weak = "{\nlevel() { return 1 }\n}";
+    let indirect = format!("class A extends Base {{}}\n--- b.js\nclass B extends A {weak}");
+    check(
+        Key::Acks,
+        files,
+        &[
+            ["?", &format!("class A extends Base {weak}")],
+            ["?", &format!("const P = require('../base')\nclass A extends P {weak}")],
+            ["?", &indirect],
+            ["all", &format!("class A extends Other {weak}")],
+            ["all", "class A extends Base {\nlevel() { return 'all' }\n}"],
+        ],
+    );
+    let getter = format!("class A extends Base {weak}").replace("level", "getLevel");
+    check(Key::Acks, &files.replace("level", "getLevel"), &[["?", &getter]]);
+    check(
+        Key::Acks,
+        "--- a.py\nfrom confluent_kafka import Producer\nclass A:\n  level = 'all'\n  \
+         def __init__(self, more={}):\n    Producer({'acks': self.level})\n--- b.py\nCODE",
+        &[["?", "class B(A):\n  level = 1"], ["all", "class B:\n  level = 1"]],
+    );
+}
+
+#[test]
+fn a_field_that_other_code_changes_has_no_certain_default() {
+    let files = "--- build.gradle\napi 'o:kafka-clients:2.8.1'\n--- S.java\nclass S {\n\
+        Properties own;\nS() {\nthis.own = new Properties();\n}\n\
+        Properties getOwn() {\nreturn this.own;\n}\nCODE\n}\n\
+        --- A.java\nclass A {\nvoid run(S s) {\nnew KafkaProducer<A, B>(s.getOwn());\n}\n}";
+    check(
+        Key::Acks,
+        files,
+        &[
+            ["1", "void name() {\nthis.own.put(\"client.id\", id);\n}"],
+            ["?", "void read() {\nthis.own.put(key, value);\n}"],
+            ["?", "}\n--- B.java\nclass B {\nvoid f(S s) {\ns.getOwn().putAll(more);\n}"],
+        ],
+    );
+}
+
+#[test]
+fn a_copy_of_a_receiver_has_its_settings() {
+    let files = "--- A.kt\nfun base() = Properties().apply { put(\"acks\", \"CODE\") }\n\
+        fun Properties.named(): Properties = Properties().also { it.putAll(this) }\n\
+        val p = KafkaProducer<A, B>(base().named())";
+    check(Key::Acks, files, &[["all", "all"], ["0", "0"]]);
+}
+
+#[test]
+fn a_topic_in_code_is_reported_unless_it_is_safe() {
+    for [expected, name, code] in [
+        ["replicas=1", "A.java", "TopicBuilder.name(n).replicas(1).build();"],
+        ["", "A.java", "TopicBuilder.name(n).replicas(3).build();"],
+        ["", "A.java", "int COPIES = 3;\nTopicBuilder.name(n).replicas(COPIES);"],
+        ["replicas=?", "A.java", "TopicBuilder.name(n).replicas(settings.copies());"],
+        ["replicas=2", "A.java", "new NewTopic(n, 3, (short) 2);"],
+        ["", "A.java", "new NewTopic(n, Optional.empty(), Optional.empty());"],
+        [
+            "min.insync.replicas=1",
+            "A.java",
+            "TopicBuilder.config(MIN_IN_SYNC_REPLICAS_CONFIG, \"1\");",
+        ],
+        ["replicas=1", "a.py", "NewTopic(n, num_partitions=3, replication_factor=1)"],
+        ["", "a.py", "NewTopic(n, 3, -1)"],
+        ["replicas=1", "a.js", "admin.createTopics({ topics: [{ topic, replicationFactor: 1 }] })"],
+        ["", "a.js", "deploy({ replicas: 1 })"],
+        ["replicas=1", "a.sh", "kafka-topics --create \\\n  --replication-factor=1"],
+        ["replicas=?", "a.sh", "kafka-topics --create --replication-factor \"$COPIES\""],
+        ["", "a.sh", "# --replication-factor 1\nkafka-topics --replication-factor 3"],
+    ] {
+        let input = Input { name: name.into(), text: format!("{code}\nkafka\n") };
+        let risks = scan(&[input], &BTreeMap::new()).topic_risks.into_iter();
+        let found = risks.map(|risk| format!("{}={}", risk.setting, risk.value.unwrap_or("?")));
+        assert_eq!(String::from_iter(found), expected, "{code}");
+    }
+}
+
+#[test]
+fn an_unknown_library_is_named_and_a_metrics_plugin_is_none() {
+    let files = "--- package.json\n{\"dependencies\": {\"CODE\": \"^3.0.0\"}}";
+    check(Key::Acks, files, &[["", "node-rdkafka-prometheus"]]);
+    let client = &clients(&files.replace("CODE", "no-kafka"))[0];
+    assert!(client.explanation(Key::Acks, Doubt::UnknownLibrary).unwrap().contains("no-kafka"));
 }

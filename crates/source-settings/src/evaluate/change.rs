@@ -48,6 +48,39 @@ impl<'a> Evaluator<'a, '_> {
         all
     }
 
+    /// Evaluates what other functions do to a field: its own class, and the callers of its getter.
+    pub fn changes_elsewhere(&mut self, field: Span<'a>, used: Span<'a>) -> Configuration {
+        let mut all = Configuration::default();
+        let source = field.source;
+        let is_seen = |code: Span<'a>| field.scope().contains(code) || used.scope().contains(code);
+        if !field.scope().contains(used) {
+            let program = self.resolver.program;
+            let names = program.within(field.text(), source.all()).iter().take(MAX_OCCURRENCES);
+            let others = names.filter(|name| !is_seen(**name) && name.function().is_some());
+            let mut functions = Vec::from_iter(others.map(|name| name.scope()));
+            functions.dedup_by_key(|function| function.position());
+            for function in functions {
+                all.apply(self.changes(field, function, function));
+            }
+        }
+        let getter = used.function().filter(|_| used.chain_start().before(1) == "return");
+        for name in getter.map(|function| function.name).into_iter().chain([field.text()]) {
+            let uses = self.resolver.program.in_module(name, source.module);
+            for other in uses.iter().take(MAX_OCCURRENCES) {
+                let is_foreign = other.qualifier().is_some_and(|owner| !is_listed(SELF, owner));
+                let links = other.expression().chain().links;
+                let is_change = |link: &Link<'a>| {
+                    let method = link.name.text();
+                    is_listed(SETTERS, method) || is_listed(MERGES, method) || method == "load"
+                };
+                if is_foreign && !is_seen(*other) && links.get(1).is_some_and(is_change) {
+                    all.apply(self.methods(&links[1..]));
+                }
+            }
+        }
+        all
+    }
+
     /// Returns whether a name in another function is a local variable there.
     fn is_shadowed(&self, name: Span<'a>, variable: Span<'a>) -> bool {
         name.scope().start != variable.scope().start

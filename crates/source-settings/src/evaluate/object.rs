@@ -89,9 +89,30 @@ impl<'a> Evaluator<'a, '_> {
             {
                 Configuration::default()
             }
+            None if name.text() == "this" && name.before(2) == "putAll" => self.receiver(name)?,
             None => self.variable(name)?,
         };
         Some(base.then(self.methods(&links[start + 1..])))
+    }
+
+    /// Evaluates the object on which the Kotlin extension function around a name was called.
+    fn receiver(&mut self, name: Span<'a>) -> Option<Configuration> {
+        let function = name.function().filter(|function| function.at.qualifier().is_some())?;
+        let call = self
+            .resolver
+            .stack
+            .pop_if(|call| call.function.at.position() == function.at.position())?;
+        let callee = call
+            .arguments
+            .source
+            .span(call.arguments.start.saturating_sub(2)..call.arguments.start)
+            .shifted(0);
+        let cache = std::mem::take(&mut self.cache);
+        let receiver = callee.qualifier().map(|_| callee.chain_start().until(callee.start - 1));
+        let value = receiver.map(|receiver| self.object(receiver));
+        self.cache = cache;
+        self.resolver.stack.push(call);
+        value
     }
 
     /// Returns whether a variable has the content of a file, whose members no code declares.
@@ -256,6 +277,7 @@ impl<'a> Evaluator<'a, '_> {
             } else {
                 value.apply(self.changes(binding.name, later, name));
                 value.apply(self.changes(name, before_use, name));
+                value.apply(self.changes_elsewhere(binding.name, name).optional_if(true));
             }
             alternatives.push(value);
         }

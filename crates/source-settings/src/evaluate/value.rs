@@ -8,7 +8,7 @@ use crate::key::{Key, Role};
 use crate::lexer::Class;
 use crate::library::Spelling;
 use crate::model::{Doubt, Place, Setting, Value};
-use crate::syntax::{Binary, Chain, Link, Span};
+use crate::syntax::{Binary, Chain, Function, Link, Span};
 use crate::text::{contains_any, is_listed, is_upper_case, last_name, letters};
 
 /// The functions that only change the type of their first argument.
@@ -171,13 +171,17 @@ impl<'a> Evaluator<'a, '_> {
             }));
         }
         let mut all = Choices::new();
-        for function in self.resolver.program.functions(name) {
-            let is_getter = name.text().starts_with("get") && function.body.len() <= 5;
-            for result in function
-                .results()
-                .into_iter()
-                .filter(|result| !is_getter || !result.is(Class::Word))
-            {
+        let functions = self.resolver.program.functions(name);
+        // The value of a getter is that of the field with its name, which a library may fill.
+        let returns_field = |function: &Function<'a>| {
+            let is_name = |result: &Span<'a>| {
+                result.is(Class::Word) && literal(spelling, result.text(), result.place()).is_none()
+            };
+            function.body.len() <= 5 && function.results().iter().all(is_name)
+        };
+        let is_getter = name.text().starts_with("get") && functions.iter().all(returns_field);
+        for function in functions.into_iter().filter(|_| !is_getter) {
+            for result in function.results() {
                 all.extend(
                     self.in_call(Call { function, arguments }, |this| this.value(spelling, result)),
                 );

@@ -7,7 +7,7 @@ use crate::evaluate::{Context, Evaluator};
 use crate::files::{Ecosystem, directory};
 use crate::key::{Key, Role};
 use crate::library::{Preset, Takes, listed_default};
-use crate::model::{Client, Doubt, Relation, Setting, Value, Version};
+use crate::model::{Client, DeclaredVersion, Doubt, Relation, Setting, Value, Version};
 use crate::program::{MAX_OCCURRENCES, Program, prefer};
 use crate::sites::Site;
 use crate::syntax::Span;
@@ -17,8 +17,9 @@ use crate::text::{contains_any, is_listed};
 pub fn read<'a>(
     context: &mut Context<'a>,
     site: Site<'a>,
-    version: Option<Version>,
+    declared: Option<&DeclaredVersion>,
 ) -> Vec<Client> {
+    let version = declared.and_then(|declared| declared.version);
     let Site { name, library, constructor } = site;
     let role = constructor.role;
     let program = context.program;
@@ -67,11 +68,20 @@ pub fn read<'a>(
     let is_bean = name.function().is_some_and(|function| {
         name.source.span(function.at.start.saturating_sub(16)..function.at.start).has("Bean")
     });
+    let is_risky = |key: Key, variant: &Configuration| {
+        let default = default(site, version, key, variant.inherits);
+        default
+            .zip(key.values().first())
+            .is_some_and(|(value, safest)| value.text() != Some(safest))
+    };
     let client = |variant: &Configuration| Client {
         module: name.source.module.into(),
         ecosystem: library.ecosystem,
         library,
         version,
+        version_place: declared.map(|declared| declared.place.clone()),
+        package: None,
+        risky_defaults: role.keys().iter().copied().filter(|key| is_risky(*key, variant)).collect(),
         role,
         place: name.place(),
         settings: settings(site, version, variant),

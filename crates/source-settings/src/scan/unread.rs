@@ -25,6 +25,7 @@ pub fn without_settings(client: Client, doubt: Doubt, relation: Relation) -> Cli
 struct Unread<'a> {
     module: &'a str,
     library: Option<&'static Library>,
+    package: Option<String>,
     place: Place,
 }
 
@@ -42,6 +43,9 @@ impl Unread<'_> {
                 ecosystem,
                 library,
                 version: None,
+                version_place: None,
+                package: self.package.clone(),
+                risky_defaults: BTreeSet::new(),
                 role,
                 place: self.place.clone(),
                 settings: BTreeMap::new(),
@@ -77,7 +81,14 @@ impl<'a> Coverage<'a> {
                     || library.constructors.is_empty()
             };
             for found in dependencies.iter().filter(|found| found.library.is_none_or(is_unread)) {
-                all.push(Unread { module, library: found.library, place: found.place.clone() });
+                // In the other languages, the name is a whole line of the build file.
+                let package = Some(found.name.clone()).filter(|name| !name.contains([' ', '"']));
+                all.push(Unread {
+                    module,
+                    library: found.library,
+                    package,
+                    place: found.place.clone(),
+                });
             }
         }
         all
@@ -98,7 +109,12 @@ impl<'a> Coverage<'a> {
                     && is_client_name(&import.path.to_lowercase())
             }
         };
-        is_unread.then(|| Unread { module, library, place: import.statement.place() })
+        is_unread.then(|| Unread {
+            module,
+            library,
+            package: None,
+            place: import.statement.place(),
+        })
     }
 
     /// Returns whether an import is known to be from outside of the repository.
@@ -147,9 +163,15 @@ pub(super) fn clients<'a>(
     all.extend(formats.map(|name| Unread {
         module: name.source.module,
         library: None,
+        package: None,
         place: name.place(),
     }));
     let mut seen = BTreeSet::new();
-    all.retain(|unread| seen.insert((unread.module, unread.library.is_some())));
+    // An assumption about one unknown package must not hide another.
+    all.retain(|unread| {
+        let package = unread.package.clone().filter(|_| unread.library.is_none());
+        let is_first = seen.insert((unread.module, unread.library.is_some(), None));
+        package.is_some() && seen.insert((unread.module, false, package)) || is_first
+    });
     all.into_iter().flat_map(|unread| unread.clients(ecosystem)).collect()
 }

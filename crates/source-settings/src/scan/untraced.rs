@@ -1,6 +1,6 @@
 //! Finds the settings that were not traced to a client, and may apply to any of their module.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::evaluate::Context;
 use crate::files::Ecosystem;
@@ -129,6 +129,9 @@ pub fn add<'a>(context: &mut Context<'a>, sources: &[Source], clients: &mut Vec<
                         ecosystem,
                         library,
                         version: None,
+                        version_place: None,
+                        package: None,
+                        risky_defaults: BTreeSet::new(),
                         role,
                         place,
                         settings: BTreeMap::new(),
