@@ -538,6 +538,12 @@ pub struct CheckArgs {
     /// process. `sim script` lists all claims.
     #[arg(long, value_name = "CLAIM=BOUND", value_delimiter = ',')]
     pub claim: Vec<String>,
+    /// State what a line means in production, as an undecided result prints it. Can be repeated.
+    ///
+    /// For example, `app.js:12:acks=all` or `tool.yml:no-effect`. The comment `seedlog: assume
+    /// acks=all` above a line has the same effect. The report lists the assumptions.
+    #[arg(long, value_name = "FILE:LINE:SETTING=VALUE")]
+    pub assume: Vec<String>,
     /// Let claims hold although these keys are not read or not simulated.
     ///
     /// `*` matches any text, and `shop.kafka` matches every key below it. A key that decides a
@@ -550,6 +556,9 @@ pub struct CheckArgs {
     /// Also check the brokers in a directory that appear to be for development.
     #[arg(long)]
     pub include_dev: bool,
+    /// Do not run `kustomize` and `helm` on the overlays and charts of a directory.
+    #[arg(long)]
+    pub no_render: bool,
     /// Print every finding and place, with the settings, the assumptions and the runs.
     #[arg(short, long)]
     pub verbose: bool,

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use seedlog_sim_run::cause::Cause;
 use toml::{Table, Value};
 
 use super::cache::{Cache, SettingsKey};
-use super::clients::Clients;
+use super::clients::{Clients, KAFKAJS_IDEMPOTENCE};
 use super::error::CheckError;
 use super::failures::{Conditions, FAILURES, Needs};
 use super::names::Names;
@@ -205,6 +206,11 @@ impl Plan<'_> {
         for (number, risk) in (1..).zip(shown) {
             self.progress.stage(format!("testing fixes for problem {number} of {count}"));
             risk.fix = trials.remedy(risk);
+            if editor.clients.avoids_idempotence()
+                && risk.statement.cause == Cause::NoIdempotence.id()
+            {
+                risk.without_fix = KAFKAJS_IDEMPOTENCE;
+            }
         }
         Ok(Results { rows: trials.rows.into(), risks })
     }

@@ -12,13 +12,14 @@ use super::error::CheckError;
 use super::outcome::{Checked, Unreadable};
 use super::progress::Progress;
 use super::remedy::FILE;
+use super::render::{Rendered, Renderer};
 use super::saved::slug;
 use super::verdict::{Roles, Summary};
 use crate::command::cli::CheckArgs;
 use crate::command::progress::catch_ctrl_c;
 use crate::scenario::claims::Claim;
 use crate::scenario::deployment::{
-    Application, Deployment, Options, Place, Repository, ScanOptions, ScanProgress,
+    Application, Assumptions, Deployment, Options, Place, Repository, ScanOptions, ScanProgress,
 };
 use crate::scenario::read::suggestion;
 use crate::scenario::{Client, Scenario};
@@ -29,6 +30,8 @@ pub struct Checker<'a> {
     /// `--claim`, as keys of `[claims]` with their values.
     claims: Table,
     cache: Cache,
+    assumptions: Assumptions,
+    rendered: Vec<Rendered>,
     pub progress: Progress,
 }
 
@@ -44,37 +47,64 @@ impl<'a> Checker<'a> {
             let number = bound.parse().map(Value::Integer);
             claims.insert(key, number.unwrap_or_else(|_| bound.trim_matches('"').into()));
         }
-        Ok(Checker { args, options, claims, cache: Cache::default(), progress: Progress::start() })
+        let mut assumptions = Assumptions::default();
+        args.assume.iter().try_for_each(|text| assumptions.add(text))?;
+        Ok(Checker {
+            args,
+            options,
+            claims,
+            cache: Cache::default(),
+            assumptions,
+            rendered: Vec::new(),
+            progress: Progress::start(),
+        })
     }
 
     pub fn read_files(&self) -> Result<Deployment, CheckError> {
         Deployment::read(&self.args.files, &self.options).map_err(CheckError::Settings)
     }
 
-    pub fn read_repository(&self, files: &[PathBuf]) -> Result<Repository, CheckError> {
+    pub fn read_repository(&mut self, mut files: Vec<PathBuf>) -> Result<Repository, CheckError> {
         let mut scan = ScanOptions::default();
         scan.roots.clone_from(&self.args.files);
         scan.includes_development = self.args.include_dev;
+        let mut renderer = Renderer {
+            paths: &mut files,
+            scan: &mut scan,
+            runs_tools: !self.args.no_render,
+            progress: &self.progress,
+            rendered: Vec::new(),
+        };
+        renderer.render_all();
+        self.rendered = renderer.rendered;
         let show = |ScanProgress { stage, done, total, .. }| {
             self.progress.stage(format!("{stage}: {done} of {total}"));
         };
-        let repository = Repository::scan(files, &self.options, &scan, &show);
-        if repository.applications.is_empty() && repository.development.is_empty() {
+        let repository =
+            Repository::scan_assuming(&files, &self.options, &scan, &mut self.assumptions, &show);
+        let is_assumed = self.assumptions.used().next().is_some();
+        if repository.applications.is_empty() && repository.development.is_empty() && !is_assumed {
             return Err(CheckError::NothingFound(self.args.files[0].clone()));
         }
         Ok(repository)
     }
 
-    pub fn check_files(&self, deployment: &'a Deployment) -> Result<Summary<'a>, CheckError> {
+    pub fn check_files<'d>(&mut self, deployment: &'d Deployment) -> Result<Summary<'d>, CheckError>
+    where
+        'a: 'd,
+    {
         expect_topics(&[deployment], &self.args.topic)?;
         catch_ctrl_c();
         self.check(deployment, Roles::of(&[deployment]))
     }
 
-    pub fn check_repository(
-        &self,
-        repository: &'a Repository,
-    ) -> Result<Vec<Checked<'a>>, CheckError> {
+    pub fn check_repository<'d>(
+        &mut self,
+        repository: &'d Repository,
+    ) -> Result<Vec<Checked<'d>>, CheckError>
+    where
+        'a: 'd,
+    {
         let chosen = chosen_applications(&repository.applications, &self.args.application)?;
         let variants = chosen.iter().flat_map(|application| &application.variants);
         let deployments = Vec::from_iter(variants.flat_map(|variant| &variant.deployment));
@@ -93,11 +123,14 @@ impl<'a> Checker<'a> {
         Ok(all)
     }
 
-    fn check_application(
-        &self,
-        application: &'a Application,
+    fn check_application<'d>(
+        &mut self,
+        application: &'d Application,
         roles: Roles,
-    ) -> Result<Checked<'a>, CheckError> {
+    ) -> Result<Checked<'d>, CheckError>
+    where
+        'a: 'd,
+    {
         let mut results = Vec::new();
         for (number, variant) in (1..).zip(&application.variants) {
             let prefix = slug(&format!("{} {number}", application.name.escape_debug()));
@@ -121,10 +154,21 @@ impl<'a> Checker<'a> {
         Ok(Checked { application, results })
     }
 
-    fn check(&self, deployment: &'a Deployment, roles: Roles) -> Result<Summary<'a>, CheckError> {
-        let Checker { args, claims, progress, cache, .. } = self;
+    fn check<'d>(
+        &mut self,
+        deployment: &'d Deployment,
+        roles: Roles,
+    ) -> Result<Summary<'d>, CheckError>
+    where
+        'a: 'd,
+    {
+        let mut parts = Vec::new();
+        for part in deployment.applications() {
+            parts.extend(part.assuming(&mut self.assumptions).map_err(CheckError::Settings)?);
+        }
+        let Checker { args, claims, progress, cache, .. } = &*self;
         let mut analyses = Vec::new();
-        for part in deployment.applications().into_iter().map(Arc::new) {
+        for part in parts.into_iter().map(Arc::new) {
             for topics in chosen_topics(&part, &args.topic) {
                 let plan = Plan { deployment: &part, topics, claims, args, progress, cache };
                 analyses.push(plan.analyze()?);
@@ -133,16 +177,28 @@ impl<'a> Checker<'a> {
         Ok(Summary { deployment, analyses, args, roles, prefix: String::new() })
     }
 
-    /// Removes the spinner, and returns the claims.
-    pub fn finish(self, summaries: &[&Summary<'_>]) -> Result<Vec<Claim>, CheckError> {
-        if let Some(analysis) = summaries.iter().find_map(|summary| summary.analyses.first()) {
-            return Ok(analysis.claims.clone());
-        }
-        match Scenario::parse(FILE, &format!("[group]\n[claims]\n{}", self.claims), &[]) {
-            Ok(scenario) => Ok(scenario.claims),
-            Err(error) => Err(CheckError::of_claim(&error).unwrap_or(CheckError::Claim(error))),
-        }
+    /// Removes the spinner, and returns what the results rest on.
+    pub fn finish(self, summaries: &[&Summary<'_>]) -> Result<Premises, CheckError> {
+        let claims = match summaries.iter().find_map(|summary| summary.analyses.first()) {
+            Some(analysis) => analysis.claims.clone(),
+            None => {
+                let scenario =
+                    Scenario::parse(FILE, &format!("[group]\n[claims]\n{}", self.claims), &[]);
+                scenario
+                    .map_err(|error| {
+                        CheckError::of_claim(&error).unwrap_or(CheckError::Claim(error))
+                    })?
+                    .claims
+            }
+        };
+        Ok(Premises { claims, assumptions: self.assumptions, rendered: self.rendered })
     }
+}
+
+pub struct Premises {
+    pub claims: Vec<Claim>,
+    pub assumptions: Assumptions,
+    pub rendered: Vec<Rendered>,
 }
 
 fn assignments(flag: &'static str, all: &[String]) -> Result<BTreeMap<String, String>, CheckError> {

@@ -2,10 +2,18 @@
 
 use seedlog::config::{ConsumerConfig, ProducerConfig};
 
+use crate::command::verify::combined;
 use crate::delivery::{Fix, Statement};
 use crate::scenario::catalog::{Section, name_in, setting_in};
+use crate::scenario::claims::ClaimKind;
 use crate::scenario::deployment::Change;
 use crate::scenario::{Client, Scenario};
+
+const IDEMPOTENCE: &str = "producer.enable.idempotence=true";
+const IN_FLIGHT: &str = "max.in.flight.requests.per.connection";
+
+pub const KAFKAJS_IDEMPOTENCE: &str =
+    "let readers deduplicate, because the idempotent producer of KafkaJS can lose records";
 
 /// The keys of the scenario that the files give, which include the client libraries.
 #[derive(Clone, Copy)]
@@ -55,8 +63,26 @@ impl Clients<'_> {
         statement.why = words.collect::<Vec<_>>().join(" ");
     }
 
-    /// Returns a fix for these clients, or `None` if they lack one of its settings.
+    /// Returns whether idempotence would risk a loss for a benefit that no claim asks for.
+    pub fn avoids_idempotence(self) -> bool {
+        let claims = self.0.get("claims").and_then(toml::Value::as_table);
+        let needs_it = [ClaimKind::Doubled, ClaimKind::Reordered, ClaimKind::Misordered];
+        let mut keys = claims.into_iter().flat_map(toml::Table::keys);
+        self.of(Section::Producer) == Client::KafkaJs
+            && !keys
+                .any(|key| needs_it.iter().any(|kind| [kind.key(), kind.name()].contains(&&**key)))
+    }
+
+    /// Returns a fix for these clients that avoids their known issues, or `None` if there is none.
     pub fn adapt(self, mut fix: Fix) -> Option<Fix> {
+        if fix.set.iter().any(|set| set == IDEMPOTENCE) {
+            if self.avoids_idempotence() {
+                return None;
+            } else if self.of(Section::Producer) == Client::Librdkafka {
+                let cost = "one request at a time, which avoids a known loss in librdkafka".into();
+                fix = combined(&fix, &Fix { set: vec![format!("producer.{IN_FLIGHT}=1")], cost });
+            }
+        }
         for set in &mut fix.set {
             let Some((section, name, value)) = setting(set) else { continue };
             let client = self.of(section);
@@ -70,18 +96,26 @@ impl Clients<'_> {
         Some(fix)
     }
 
-    /// Returns the parts of a fix that the user has to write. With idempotence, librdkafka limits
-    /// the requests in flight by itself.
+    /// Returns the parts of a fix that the user has to write. With idempotence, KafkaJS limits the
+    /// requests in flight by itself.
     pub fn explicit_settings(self, fix: &Fix) -> Vec<String> {
-        const IN_FLIGHT: &str = "max.in.flight.requests.per.connection";
         let mut settings = fix.set.clone();
-        if self.of(Section::Producer) == Client::Librdkafka
-            && settings.iter().any(|set| set == "producer.enable.idempotence=true")
-            && self.0.get("producer").is_none_or(|table| table.get(IN_FLIGHT).is_none())
-        {
+        if self.enables_idempotence_of_kafkajs(fix) {
             settings.retain(|set| setting(set) != Some((Section::Producer, IN_FLIGHT, "5")));
         }
         settings
+    }
+
+    fn enables_idempotence_of_kafkajs(self, fix: &Fix) -> bool {
+        self.of(Section::Producer) == Client::KafkaJs
+            && fix.set.iter().any(|set| set == IDEMPOTENCE)
+    }
+
+    /// Returns the change to the code without which a fix would expose a known issue.
+    pub fn precaution(self, fix: &Fix) -> Option<Change> {
+        let text = "await each send before the next, or KafkaJS can lose records".into();
+        let change = Change { file: "producer code".into(), line: None, text, under: None };
+        self.enables_idempotence_of_kafkajs(fix).then_some(change)
     }
 
     /// Returns whether librdkafka, if it is used, starts with the timeouts of a scenario.
@@ -113,6 +147,6 @@ impl Clients<'_> {
             let text = format!("set {}{more}", setting_in(client, section, name, value)?);
             Some(Change { file: format!("{} code", section.name()), line: None, text, under: None })
         };
-        fix.set.iter().filter_map(|set| change(setting(set)?)).collect()
+        self.explicit_settings(fix).iter().filter_map(|set| change(setting(set)?)).collect()
     }
 }

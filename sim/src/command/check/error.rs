@@ -4,11 +4,14 @@ use std::path::PathBuf;
 
 use crate::command::output::FileError;
 use crate::scenario;
+use crate::scenario::deployment::AssumptionError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum CheckError {
     #[error("{flag}: expected NAME=VALUE")]
     Assignment { flag: &'static str },
+    #[error("--assume: {0}")]
+    Assumption(#[from] AssumptionError),
     #[error(transparent)]
     Claim(scenario::Error),
     /// A file cannot be read, or its settings conflict. In a directory, the check continues.

@@ -11,11 +11,14 @@ use super::names::PROCESS_NAMES;
 use super::outcome::{Outcome, Unreadable};
 use super::results::{Risk, SEVERITY, rank};
 use super::verdict::{Basis, ClaimResult, Doubt, Summary};
-use super::{causes, saved};
+use super::{causes, rules, saved};
 use crate::command::output::Labeled;
+use crate::command::shrink::word;
 use crate::scenario::Error;
 use crate::scenario::claims::{Claim, ClaimKind};
-use crate::scenario::deployment::{Change, Place, Source, Unread, UnreadKind};
+use crate::scenario::deployment::{
+    Change, Exposure, KnownIssue, Place, Question, Source, Unread, UnreadKind,
+};
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
@@ -47,6 +50,36 @@ pub struct Occurrence {
     /// The responsible setting, with its value and the owner of a default.
     pub setting: Option<String>,
     pub changes: Vec<Change>,
+    /// The line that selects the version of the client, if the setting is that version's default.
+    pub version: Option<Place>,
+    /// What would decide the claims, if this place leaves them undecided.
+    pub question: Option<Question>,
+}
+
+impl Occurrence {
+    /// Returns the rows that say why the place matters.
+    pub fn evidence(&self) -> Vec<Labeled> {
+        let version =
+            self.version.iter().map(|place| ("version", format!("{place} selects that version")));
+        version
+            .chain(self.question.iter().map(|question| ("risk", question.risk.clone())))
+            .collect()
+    }
+
+    /// Returns the value of the `--assume` that settles it.
+    pub fn assumption(&self) -> Option<String> {
+        let Question { place, statements, .. } = self.question.as_ref()?;
+        Some(format!("{place}:{statements}"))
+    }
+}
+
+/// Returns an option with its value as one word, which is never split between two lines.
+pub fn option(name: &str, value: &str) -> String {
+    let plain = value.replace([':', '=', ','], "");
+    match word(plain.as_ref()) == plain {
+        true => format!("{name}={value}"),
+        false => format!("{name}={}", word(value.as_ref())),
+    }
 }
 
 #[derive(Default)]
@@ -64,6 +97,8 @@ pub struct Finding {
     pub advice: Vec<Labeled>,
     /// The key, if the report may suggest it for `--ignore-key`.
     pub ignorable_key: Option<String>,
+    /// Whether it is a bug of a client library, which the simulation cannot show.
+    pub is_known_issue: bool,
     /// The position in [`SEVERITY`] of the worst problem that it can cause.
     rank: usize,
     is_of_servers: bool,
@@ -95,6 +130,7 @@ impl Finding {
         let Some(known) = self.occurrences.iter_mut().find(|known| known.place == new.place) else {
             return self.occurrences.push(new);
         };
+        known.question = known.question.take().or(new.question);
         for change in new.changes {
             if !known.changes.contains(&change) {
                 known.changes.push(change);
@@ -108,10 +144,12 @@ pub fn collect(outcome: &Outcome<'_>) -> Vec<Finding> {
     for summary in &outcome.summaries {
         for analysis in &summary.analyses {
             all.extend(of_risks(summary, analysis));
-            all.extend(of_doubts(summary, analysis));
+            all.extend(of_doubts(outcome, summary, analysis));
+            all.extend(analysis.deployment.known_issues().into_iter().filter_map(of_known_issue));
         }
     }
     all.extend(outcome.unreadable().flat_map(|file| of_unreadable(outcome, file)));
+    all.extend(of_assumptions(outcome));
     let is_explained = all.iter().any(|finding| finding.level == Level::Undecided);
     if !outcome.has_simulations() && !is_explained {
         let level = if outcome.claims.is_empty() { Level::Warning } else { Level::Undecided };
@@ -121,6 +159,7 @@ pub fn collect(outcome: &Outcome<'_>) -> Vec<Finding> {
         all.push(Finding::new(level, "nothing-checked", message, place).with_help(help));
     }
     let mut findings = merged(all);
+    widen_questions(&mut findings);
     findings.sort_by_key(|finding| {
         let Finding { level, rank, is_of_servers, rule, .. } = *finding;
         // Only acks=0 loses records without the failure of a broker.
@@ -129,6 +168,21 @@ pub fn collect(outcome: &Outcome<'_>) -> Vec<Finding> {
         (level, rank, finding.kinds.is_empty(), is_of_servers, is_rarer, places)
     });
     findings
+}
+
+/// Asks one question about a whole file if all of its many unknown lines have the same one.
+fn widen_questions(findings: &mut [Finding]) {
+    const LEAST_LINES: usize = 3;
+    let occurrences = findings.iter_mut().flat_map(|finding| &mut finding.occurrences);
+    let mut files: BTreeMap<String, Vec<&mut Question>> = BTreeMap::new();
+    for question in occurrences.filter_map(|occurrence| occurrence.question.as_mut()) {
+        files.entry(question.place.file.clone()).or_default().push(question);
+    }
+    for questions in files.values_mut().filter(|questions| questions.len() >= LEAST_LINES) {
+        if questions.iter().all(|question| question.statements == questions[0].statements) {
+            questions.iter_mut().for_each(|question| question.place.line = None);
+        }
+    }
 }
 
 fn merged(all: Vec<Finding>) -> Vec<Finding> {
@@ -231,6 +285,7 @@ fn of_problem(summary: &Summary<'_>, analysis: &Analysis, problem: &Problem<'_>)
         explanation,
         advice,
         ignorable_key: None,
+        is_known_issue: false,
         rank: rank(kind),
         is_of_servers: !analysis.deployment.has_producer() && !analysis.deployment.has_consumer(),
     }
@@ -276,7 +331,9 @@ fn occurrences(analysis: &Analysis, risk: &Risk) -> Vec<Occurrence> {
     let changes = risk.fix.as_ref().map(|fix| fix.changes.clone()).unwrap_or_default();
     let place = source.and_then(|source| source_place(analysis, source));
     let place = place.or_else(|| changed_place(analysis, &changes)).or_else(|| main_file(analysis));
-    let first = Occurrence { place, setting: source.map(describe), changes };
+    let version = source.and_then(|source| source.version.clone());
+    let first =
+        Occurrence { place, setting: source.map(describe), changes, version, question: None };
     let mut all = vec![first.clone()];
     let Some(fix) = &risk.fix else { return all };
     for topic in &analysis.topics[1..] {
@@ -284,22 +341,18 @@ fn occurrences(analysis: &Analysis, risk: &Risk) -> Vec<Occurrence> {
             analysis.deployment.changes(topic, &fix.verified.fix.set).unwrap_or_default();
         changes.retain(|change| !first.changes.contains(change));
         let place = changed_place(analysis, &changes).or_else(|| first.place.clone());
-        all.push(Occurrence { place, setting: first.setting.clone(), changes });
+        all.push(Occurrence { place, changes, ..first.clone() });
     }
     all
 }
 
 /// Returns a finding for everything that an analysis could not take into account.
-fn of_doubts(summary: &Summary<'_>, analysis: &Analysis) -> Vec<Finding> {
+fn of_doubts(outcome: &Outcome<'_>, summary: &Summary<'_>, analysis: &Analysis) -> Vec<Finding> {
     let results = summary.claim_results(analysis);
     let mut findings = Vec::new();
     for unread in analysis.unread.iter().filter(|unread| !summary.is_ignored(unread)) {
         let matters = results.iter().any(|result| result.doubts.contains(&Doubt::Unread(unread)));
-        findings.push(of_unread(
-            unread,
-            unread_level(unread, &analysis.claims, matters),
-            main_file(analysis),
-        ));
+        findings.push(of_unread(outcome, unread, matters, main_file(analysis)));
     }
     for doubt in results.iter().flat_map(|ClaimResult { doubts, .. }| doubts) {
         if matches!(doubt, Doubt::NoClient(client) if !summary.roles.has(*client)) {
@@ -336,15 +389,32 @@ fn unread_level(unread: &Unread, claims: &[Claim], affects_claim: bool) -> Level
     }
 }
 
-fn of_unread(unread: &Unread, level: Level, fallback: Option<Place>) -> Finding {
+fn unread_rule(kind: UnreadKind) -> &'static str {
+    const RULES: [(UnreadKind, &str); 5] = [
+        (UnreadKind::UnknownValue, "unknown-value"),
+        (UnreadKind::Guessed, "guessed-value"),
+        (UnreadKind::Overlay, "unread-overlay"),
+        (UnreadKind::TopicInCode, "topic-in-code"),
+        (UnreadKind::KnownIssue, "kafkajs-concurrent-sends"),
+    ];
+    RULES.iter().find(|(known, _)| *known == kind).map_or("unread-key", |(_, rule)| rule)
+}
+
+fn of_unread(
+    outcome: &Outcome<'_>,
+    unread: &Unread,
+    affects_claim: bool,
+    fallback: Option<Place>,
+) -> Finding {
     let is_guess = unread.kind == UnreadKind::Guessed;
-    let rule = match unread.kind == UnreadKind::UnknownValue {
-        true => "unknown-value",
-        false if is_guess => "guessed-value",
-        false => "unread-key",
-    };
+    let level = unread_level(unread, &outcome.claims, affects_claim);
     let place = unread.place.clone().or(fallback);
-    let mut finding = Finding::new(level, rule, message(&unread.warning), place);
+    let mut finding =
+        Finding::new(level, unread_rule(unread.kind), message(&unread.warning), place);
+    if level != Level::Note {
+        let claims = Vec::from_iter(outcome.claims.iter().map(|claim| claim.harm));
+        finding.occurrences[0].question = outcome.assumptions.question(unread, &claims);
+    }
     finding.occurrences[0].changes.extend(unread.fix.clone());
     finding.is_of_servers = is_guess;
     if !is_ordinary(unread) {
@@ -360,12 +430,43 @@ fn of_unreadable(outcome: &Outcome<'_>, file: &Unreadable<'_>) -> Vec<Finding> {
     if file.unread.is_empty() {
         let level = if outcome.claims.is_empty() { Level::Warning } else { Level::Undecided };
         let finding = Finding::new(level, "not-read", message(&file.error), file.place.clone());
-        return vec![finding.with_help(&file.error.cure)];
+        let exclusion = file.place.as_ref().filter(|_| level == Level::Undecided).map(|place| {
+            format!("if production does not use the file: {}", option("--exclude", &place.file))
+        });
+        return vec![finding.with_help(&file.error.cure).with_help(&exclusion.unwrap_or_default())];
     }
     let open = file.unread.iter().filter(|unread| !is_ignored(&outcome.args.ignore_key, unread));
     let findings = open.map(|unread| {
         let matters = outcome.claims.iter().any(|claim| unread.affects(claim.harm));
-        of_unread(unread, unread_level(unread, &outcome.claims, matters), file.place.clone())
+        of_unread(outcome, unread, matters, file.place.clone())
     });
     findings.collect()
+}
+
+fn of_known_issue(Exposure { issue, place, workaround, .. }: Exposure) -> Option<Finding> {
+    let id = match issue == KnownIssue::LibrdkafkaFirstBatch {
+        true => "librdkafka-first-batch",
+        false => "kafkajs-leader-move",
+    };
+    let rule = rules::find(id)?;
+    let mut finding = Finding::new(Level::Warning, id, rule.summary.into(), place);
+    finding.is_known_issue = true;
+    finding.rank = rank(ClaimKind::Lost);
+    if workaround.is_none() {
+        finding.advice.push(("fix", rule.fix.trim_end_matches('.').to_lowercase()));
+    }
+    finding.occurrences[0].changes.extend(workaround);
+    Some(finding)
+}
+
+/// Returns the options that matched nothing, and the comments that cannot be read.
+fn of_assumptions(outcome: &Outcome<'_>) -> Vec<Finding> {
+    let unused = outcome.assumptions.unused().map(|assumption| {
+        let message = format!("--assume {assumption} matches nothing that is unknown");
+        Finding::new(Level::Warning, "unused-assumption", message, None)
+    });
+    let invalid = outcome.assumptions.invalid().map(|(place, error)| {
+        Finding::new(Level::Warning, "invalid-assumption", error.to_string(), Some(place.clone()))
+    });
+    unused.chain(invalid).map(|finding| Finding { rank: 0, ..finding }).collect()
 }

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::analysis::Analysis;
 use super::details::table;
 use super::findings::{Finding, Occurrence};
+use super::render::Rendered;
 use super::results::{Risk, Row};
 use super::verdict::Summary;
 use crate::command::output::{Case, Suite};
@@ -109,6 +110,7 @@ fn problem(analysis: &Analysis, risk: &Risk) -> Value {
             "set": remedy.verified.fix.set,
             "cost": remedy.verified.fix.cost,
             "side_effects": remedy.side_effects,
+            "verified_with": "model",
             "seeds": remedy.verified.seeds,
             "failed_without": remedy.verified.without,
         })
@@ -133,11 +135,19 @@ pub fn finding(finding: &Finding) -> Value {
     })
 }
 
-fn occurrence(Occurrence { place, setting, changes }: &Occurrence) -> Value {
+pub fn rendered(Rendered { name, command }: &Rendered) -> Value {
+    json!({"name": name.display().to_string(), "command": command})
+}
+
+fn occurrence(occurrence: &Occurrence) -> Value {
+    let Occurrence { place, setting, changes, version, question } = occurrence;
     json!({
         "file": place.as_ref().map(|place| &place.file),
         "line": place.as_ref().and_then(|place| place.line),
         "setting": setting,
+        "version": version.as_ref().map(ToString::to_string),
+        "risk": question.as_ref().map(|question| &question.risk),
+        "assume": occurrence.assumption(),
         "changes": Vec::from_iter(changes.iter().map(change)),
     })
 }

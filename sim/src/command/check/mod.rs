@@ -1,6 +1,7 @@
 //! `sim check`: tests the Kafka settings that a user deploys against everyday failures.
 //!
-//! - `scan` lists the files of a directory, and `checker` chooses what to simulate.
+//! - `scan` lists the files of a directory, `render` expands overlays and charts, and `checker`
+//!   chooses what to simulate.
 //! - `failures` has the scenarios, and `analysis` runs them through the `cache` for its `results`.
 //! - `remedy` verifies fixes, and `clients` words them for each client library.
 //! - `verdict` judges one application, `outcome` all of them, and `findings` merges their problems.
@@ -22,6 +23,7 @@ mod outcome;
 mod overview;
 mod progress;
 mod remedy;
+mod render;
 mod report;
 mod results;
 pub(crate) mod rules;
@@ -30,7 +32,7 @@ mod saved;
 mod scan;
 mod verdict;
 
-use self::checker::Checker;
+use self::checker::{Checker, Premises};
 use self::error::CheckError;
 use self::outcome::Outcome;
 use self::overview::Overview;
@@ -64,29 +66,41 @@ fn prepare_outputs(args: &CheckArgs) -> Result<(), CheckError> {
     Ok(())
 }
 
-fn check_files(checker: Checker<'_>, args: &CheckArgs) -> Result<u8, CheckError> {
+fn check_files(mut checker: Checker<'_>, args: &CheckArgs) -> Result<u8, CheckError> {
     if !args.application.is_empty() {
         return Err(CheckError::ApplicationWithoutDirectory);
     }
     let deployment = checker.read_files()?;
     let summary = checker.check_files(&deployment)?;
     let summaries = vec![&summary];
-    let claims = checker.finish(&summaries)?;
-    write(&Outcome { args, claims, summaries, applications: &[], development: &[] }, None)
+    let Premises { claims, assumptions, rendered } = checker.finish(&summaries)?;
+    write(
+        &Outcome {
+            args,
+            claims,
+            assumptions,
+            rendered,
+            summaries,
+            applications: &[],
+            development: &[],
+        },
+        None,
+    )
 }
 
-fn check_directories(checker: Checker<'_>, args: &CheckArgs) -> Result<u8, CheckError> {
+fn check_directories(mut checker: Checker<'_>, args: &CheckArgs) -> Result<u8, CheckError> {
     if args.write.as_deref().is_some_and(saved::is_one_file) {
         return Err(CheckError::OneScenarioOfDirectory);
     }
     let scan = scan::scan(&args.files, &args.exclude, &checker.progress)?;
-    let repository = &checker.read_repository(&scan.candidates)?;
+    let repository = &checker.read_repository(scan.candidates)?;
     let applications = &checker.check_repository(repository)?;
     let summaries =
         Vec::from_iter(applications.iter().flat_map(|checked| &checked.results).flatten());
-    let claims = checker.finish(&summaries)?;
+    let Premises { claims, assumptions, rendered } = checker.finish(&summaries)?;
     let development = &repository.development;
-    let outcome = &Outcome { args, claims, summaries, applications, development };
+    let outcome =
+        &Outcome { args, claims, assumptions, rendered, summaries, applications, development };
     write(outcome, Some(&Overview { outcome, repository, files: scan.files }))
 }
 
@@ -103,6 +117,8 @@ fn write(outcome: &Outcome<'_>, overview: Option<&Overview<'_>>) -> Result<u8, C
     if args.json {
         report.json = overview.map_or_else(|| formats::json(outcome.summaries[0]), Overview::json);
         report.json["findings"] = findings.iter().map(formats::finding).collect();
+        report.json["assumed"] = outcome.assumptions.used().map(ToString::to_string).collect();
+        report.json["rendered"] = outcome.rendered.iter().map(formats::rendered).collect();
     } else {
         report.blocks = Report { outcome, findings, is_full }.blocks(match overview {
             Some(overview) if is_full => overview.details(true),

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::ignored::is_ignored;
+use super::render::Rendered;
 use super::verdict::{Summary, worst};
 use crate::command::cli::CheckArgs;
 use crate::run::Verdict;
 use crate::scenario::Error;
 use crate::scenario::claims::Claim;
-use crate::scenario::deployment::{Application, Development, Place, Unread};
+use crate::scenario::deployment::{Application, Assumptions, Development, Place, Unread};
 
 /// The results of the variants of an application, in their order.
 pub struct Checked<'a> {
@@ -34,6 +35,8 @@ impl Unreadable<'_> {
 pub struct Outcome<'a> {
     pub args: &'a CheckArgs,
     pub claims: Vec<Claim>,
+    pub assumptions: Assumptions,
+    pub rendered: Vec<Rendered>,
     pub summaries: Vec<&'a Summary<'a>>,
     /// Empty unless a directory was checked.
     pub applications: &'a [Checked<'a>],

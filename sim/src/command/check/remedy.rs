@@ -41,6 +41,7 @@ impl Editor<'_> {
         if !self.deployment.is_configured_in_code() {
             changes.extend(self.clients.code_changes(fix));
         }
+        changes.extend(self.clients.precaution(fix));
         Some(changes)
     }
 
@@ -164,7 +165,7 @@ impl Trials<'_> {
         1..CONFIRM_SEEDS.end.max(self.seeds + 1)
     }
 
-    /// Returns a verified fix. Prefers one that causes no other finding, or a less serious one.
+    /// Returns the smallest verified fix. Replaces or extends it if it causes a serious problem.
     pub fn remedy(&self, risk: &Risk) -> Option<VerifiedFix> {
         if let Some(remedy) = self.persistent_storage(risk) {
             return Some(remedy);
@@ -174,18 +175,31 @@ impl Trials<'_> {
             Some((self.side_effects(&self.rows, &verified.fix.set)?, verified))
         };
         let first = tested(None, &[])?;
-        let better = first.0.worst().and_then(|(rank, effect)| {
-            let is_better =
-                |it: &(SideEffects, _)| it.0.worst().is_none_or(|worst| worst.0 > *rank);
-            let other = tested(None, &first.1.fix.set).filter(is_better);
-            other.or_else(|| {
-                let both = combined(&first.1.fix, &self.fixes(effect).next()?);
-                tested(Some(&both), &[]).filter(is_better)
-            })
-        });
+        let better = first.0.worst().filter(|(_, effect)| self.is_serious(effect)).and_then(
+            |(rank, effect)| {
+                let is_better =
+                    |it: &(SideEffects, _)| it.0.worst().is_none_or(|worst| worst.0 > *rank);
+                let other = tested(None, &first.1.fix.set).filter(is_better);
+                other.or_else(|| {
+                    let both = combined(&first.1.fix, &self.fixes(effect).next()?);
+                    tested(Some(&both), &[]).filter(is_better)
+                })
+            },
+        );
         let (effects, verified) = better.unwrap_or(first);
         let changes = self.editor.changes(&verified.fix)?;
         Some(VerifiedFix { verified, changes, side_effects: effects.texts })
+    }
+
+    /// Returns whether a side effect violates a claim, or is a new loss or outage.
+    fn is_serious(&self, effect: &Statement) -> bool {
+        use ClaimKind::{Blocked, Failed, Lost, Skipped, Unflushed};
+        let kind = effect.harm;
+        let mut known = self.rows.iter().flat_map(|row| &row.reports).flat_map(|run| &run.account);
+        self.base.claims.iter().any(|claim| claim.harm == kind)
+            || matches!(kind, Lost | Skipped | Unflushed | Blocked)
+            || kind == Failed
+                && !known.any(|other| other.harm == kind && other.cause == effect.cause)
     }
 
     /// Verifies persistent storage as the fix, if the storage is the cause.

@@ -3,8 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use super::findings::{Finding, Level, Occurrence};
+use super::findings::{Finding, Level, Occurrence, option};
 use super::outcome::Outcome;
+use super::render::Rendered;
 use super::verdict::{Basis, severity};
 use super::{causes, ignored};
 use crate::command::output::{Block, Labeled};
@@ -97,6 +98,12 @@ impl Report<'_> {
             let claims = Vec::from_iter(losses.iter().map(|kind| format!("{}=0", kind.key())));
             text += &format!(", but {effects} (--claim {})", claims.join(","));
         }
+        if verdict == Verdict::Held
+            && claim.harm == ClaimKind::Lost
+            && self.findings.iter().any(|finding| finding.is_known_issue)
+        {
+            text += "; a known bug of the client library can still lose records";
+        }
         (verdict.name(), text)
     }
 
@@ -137,6 +144,15 @@ impl Report<'_> {
         if !self.outcome.applications.is_empty() && !self.outcome.args.exclude.is_empty() {
             rows.push(("excluded", self.listed(&self.outcome.args.exclude)));
         }
+        let rendered = self.outcome.rendered.iter().map(|Rendered { name, command }| {
+            ("rendered", format!("{} is the output of `{command}`", name.display()))
+        });
+        rows.extend(rendered.take(if self.is_full { usize::MAX } else { MAX_ITEMS }));
+        let assumptions = Vec::from_iter(self.outcome.assumptions.used());
+        for same in assumptions.chunk_by(|one, other| one.place == other.place) {
+            let statements = Vec::from_iter(same.iter().map(|assumption| assumption.statement()));
+            rows.push(("assumed", format!("{}:{}", same[0].place, statements.join(","))));
+        }
         let ignored = Vec::from_iter(self.outcome.ignored_keys().into_iter().map(String::from));
         if !ignored.is_empty() {
             rows.push(("ignored", self.listed(&ignored)));
@@ -158,7 +174,7 @@ impl Report<'_> {
                 if lines >= MAX_LINES {
                     break;
                 }
-                block = Block::Titled { title: title(finding), rows: Vec::new() };
+                block = Block::Titled { title: title(finding), rows: self.assumptions(finding) };
             }
             lines += block.lines() + usize::from(has_space);
             blocks.push(block);
@@ -175,8 +191,10 @@ impl Report<'_> {
         {
             rows.push(("also", others.join("; ")));
         }
+        rows.extend(finding.occurrences[0].evidence());
         rows.extend(self.fixes(finding));
         rows.extend(finding.advice.iter().cloned());
+        rows.extend(self.assumptions(finding));
         if !self.is_full {
             let first_effect = rows.iter().position(|(label, _)| *label == "side effect");
             if let Some(first) = first_effect {
@@ -195,6 +213,26 @@ impl Report<'_> {
         rows
     }
 
+    /// Returns the options that settle an undecided finding.
+    fn assumptions(&self, finding: &Finding) -> Vec<Labeled> {
+        let shown = finding.occurrences.iter().filter(|_| finding.level == Level::Undecided);
+        let options = shown.filter_map(Occurrence::assumption);
+        let mut rows = Vec::from_iter(options.map(|value| ("assume", option("--assume", &value))));
+        rows.dedup();
+        if let Some(question) = &finding.occurrences[0].question
+            && let Some((_, first)) = rows.first_mut()
+        {
+            *first = format!("{}: {first}", question.condition);
+        }
+        if let omitted @ 1.. = rows.len().saturating_sub(MAX_CHANGES)
+            && !self.is_full
+        {
+            rows.truncate(MAX_CHANGES);
+            rows.push(("assume", format!("and {omitted} more, which -v lists")));
+        }
+        rows
+    }
+
     /// Returns the changes for as many places as fit, and names the other places.
     fn fixes(&self, finding: &Finding) -> Vec<Labeled> {
         let limit = if self.is_full { usize::MAX } else { MAX_CHANGES };
@@ -206,7 +244,9 @@ impl Report<'_> {
             let fits = rows.len() + new.len() <= limit && (self.is_full || index < MAX_ITEMS);
             if index == 0 || fits && !new.is_empty() {
                 rows.extend(new);
-            } else {
+            } else if finding.level != Level::Undecided
+                || finding.occurrences[index].question.is_none()
+            {
                 others.extend(place.as_ref().map(Place::to_string));
             }
         }
@@ -231,6 +271,12 @@ impl Report<'_> {
             steps.push(format!(
                 "to accept keys that do not affect delivery: --ignore-key {patterns}"
             ));
+        }
+        if shown.iter().any(|finding| !self.assumptions(finding).is_empty()) {
+            steps.push(
+                "a comment such as `seedlog: assume acks=all` above a line works like --assume"
+                    .into(),
+            );
         }
         let has_failed = shown.first().is_some_and(|finding| finding.level < Level::Warning);
         if has_failed && !self.outcome.applications.is_empty() {

@@ -64,6 +64,8 @@ pub struct Risk {
     /// The first run with the problem, for each row that has it.
     pub seen: Vec<RunId>,
     pub fix: Option<VerifiedFix>,
+    /// What to say if there is no fix.
+    pub without_fix: &'static str,
 }
 
 /// A fix that removed a problem from every failure that had it.
@@ -98,12 +100,15 @@ impl Risk {
     /// Returns the rows that say how the fix was tested, and what it costs.
     pub fn verification(&self) -> Vec<Labeled> {
         let Some(VerifiedFix { verified, side_effects, .. }) = &self.fix else {
-            return vec![("no fix", causes::without_fix(self.statement.harm).into())];
+            return vec![("no fix", self.without_fix.into())];
         };
         // The runs that showed the problem were repeated with the fix, besides the fresh seeds.
         let runs = verified.seeds + self.seen.len();
         let failed = verified.without + self.seen.len();
-        let text = format!("{failed} of {runs} runs fail without the fix, and none with it");
+        let text = format!(
+            "on a model of the client: {failed} of {runs} runs fail without the fix, and none with \
+                it"
+        );
         let mut rows = vec![("verified", text)];
         if !verified.fix.cost.is_empty() {
             rows.push(("trade-off", verified.fix.cost.clone()));
@@ -212,6 +217,7 @@ pub fn risks(rows: &[Row], claims: &[Claim]) -> Vec<Risk> {
                         statement: statement.clone(),
                         seen: vec![seen],
                         fix: None,
+                        without_fix: causes::without_fix(statement.harm),
                     }),
                 }
             }

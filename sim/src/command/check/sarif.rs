@@ -5,7 +5,7 @@ use std::path::{MAIN_SEPARATOR, Path};
 
 use serde_json::{Value, json};
 
-use super::findings::{Finding, Level, Occurrence};
+use super::findings::{Finding, Level, Occurrence, option};
 use super::outcome::Outcome;
 use super::report::headline;
 use super::{causes, rules};
@@ -56,6 +56,8 @@ fn result(finding: &Finding, occurrence: &Occurrence) -> Value {
     };
     let mut rows = finding.explanation.clone();
     rows.extend(occurrence.changes.iter().map(|change| ("fix", change.to_string())));
+    rows.extend(occurrence.evidence());
+    rows.extend(occurrence.assumption().map(|value| ("assume", option("--assume", &value))));
     rows.extend(finding.advice.iter().cloned());
     let mut text = headline(finding, occurrence);
     text.extend(rows.iter().map(|(label, text)| format!("\n{label}: {text}")));

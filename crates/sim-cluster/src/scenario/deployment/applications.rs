@@ -3,6 +3,7 @@
 use seedlog_config_files::{Format, Scope};
 
 use super::{Deployment, File};
+use crate::scenario::text::Error;
 
 const CLIENT_SCOPES: [Scope; 3] = [Scope::Producer, Scope::Consumer, Scope::Listener];
 
@@ -54,21 +55,28 @@ impl Deployment {
         for cluster in clusters {
             let is_in = |it: &&&File| [None, cluster].contains(&it.content.part.as_ref());
             for clients in &parts {
-                let mut part = Deployment {
-                    is_in_repository: self.is_in_repository,
-                    profile: self.profile.clone(),
-                    ..Deployment::default()
-                };
                 // A topic that exists keeps its settings, whatever a client would create it with.
-                for file in clients.iter().chain(servers.iter().filter(is_in).copied()) {
-                    part.add_file(file.clone()).expect("the settings were valid before");
-                }
-                part.add_guesses();
-                all.push(part);
+                let files = clients.iter().chain(servers.iter().filter(is_in).copied()).cloned();
+                all.push(self.part_with(files).expect("the settings were valid before"));
             }
         }
         all.extend(self.other_profiles.iter().flat_map(Deployment::applications));
         all
+    }
+
+    pub(super) fn part_with(
+        &self,
+        files: impl IntoIterator<Item = File>,
+    ) -> Result<Deployment, Error> {
+        let mut part = Deployment {
+            is_in_repository: self.is_in_repository,
+            profile: self.profile.clone(),
+            ..Deployment::default()
+        };
+        files.into_iter().try_for_each(|file| part.add_file(file))?;
+        part.add_guesses();
+        part.add_concurrent_sends();
+        Ok(part)
     }
 
     /// Returns what tells one of the [`applications`](Self::applications) from the others, such as

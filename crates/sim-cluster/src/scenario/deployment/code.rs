@@ -7,16 +7,19 @@ mod settings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use seedlog_config_files::{Format, MAX_BYTES, Origin, Scope};
+use seedlog_config_files::{Format, MAX_BYTES, Note, Origin, Scope};
 pub use seedlog_source_settings::is_source_file;
 use seedlog_source_settings::{
-    Client, Doubt, Ecosystem, Findings, Input, Relation, Setting, Value, is_input, scan,
+    Client, Doubt, Ecosystem, Findings, Input, Key, Relation, Setting, TopicRisk, Value, is_input,
 };
 
 pub(super) use self::settings::Spellings;
 use self::settings::{configured, empty_file, scope};
-use super::{File, Options};
+use super::{Assumptions, File, Options, Place, ScanOptions, Unread, UnreadKind};
 use crate::scenario::text::{Error, read_bytes};
+
+/// The settings with a risky default. In the Java client, only the first has one.
+pub(super) const ABSENT_SETTINGS: [Key; 3] = [Key::OffsetReset, Key::AutoCommit, Key::Idempotence];
 
 pub(super) struct Code {
     findings: Findings,
@@ -48,8 +51,11 @@ impl Framework {
     }
 }
 
-fn read_input(path: &Path) -> Result<Input, Error> {
-    let bytes = read_bytes(path, MAX_BYTES, "make it readable, or leave it out with --exclude")?;
+fn read_input(path: &Path, scan: &ScanOptions) -> Result<Input, Error> {
+    let bytes = match scan.rendered.get(path) {
+        Some(text) => text.clone().into_bytes(),
+        None => read_bytes(path, MAX_BYTES, "make it readable, or leave it out with --exclude")?,
+    };
     if bytes.len() > MAX_BYTES {
         let problem = format!("is larger than {} MiB, and is not read", MAX_BYTES >> 20);
         let fix = "if it configures no Kafka client, leave it out with --exclude";
@@ -92,11 +98,16 @@ fn inherited(file: &File, client: &Client) -> File {
 }
 
 impl Code {
-    pub fn read(paths: &[PathBuf], options: &Options) -> Code {
+    pub fn read(
+        paths: &[PathBuf],
+        options: &Options,
+        scan: &ScanOptions,
+        assumptions: &mut Assumptions,
+    ) -> Code {
         let mut inputs = Vec::new();
         let mut unreadable = BTreeMap::new();
         for path in paths.iter().filter(|path| is_input(path)) {
-            match read_input(path) {
+            match read_input(path, scan) {
                 Ok(input) => inputs.push(input),
                 Err(error) if is_source_file(path) => {
                     unreadable.insert(path.display().to_string(), error);
@@ -107,7 +118,56 @@ impl Code {
         }
         let files = paths.iter().filter(|path| is_framework_file(path));
         let with_files = files.flat_map(|path| path.ancestors()).map(PathBuf::from).collect();
-        Code { findings: scan(&inputs, &options.variables), unreadable, with_files }
+        let mut findings = seedlog_source_settings::scan(&inputs, &options.variables);
+        findings.clients.retain_mut(|client| assumptions.complete(client));
+        Code { findings, unreadable, with_files }
+    }
+
+    /// Returns the lines that may create a topic which loses records.
+    pub fn topics(&self) -> impl Iterator<Item = Unread> {
+        self.findings.topic_risks.iter().map(|TopicRisk { setting, value, place, .. }| {
+            let origin = Origin::Line { file: place.file.as_str().into(), line: place.line };
+            let problem = match value {
+                Some(value) => format!("a topic is created with {setting}={value}"),
+                None => format!("a topic is created with a computed value of {setting}"),
+            };
+            let warning = Error::new(&origin, "", &problem, "");
+            let kind = UnreadKind::TopicInCode;
+            let mut unread = Unread::new(&origin, &Scope::Broker, setting, warning, kind);
+            unread.shown = *value;
+            unread
+        })
+    }
+
+    /// Reports the risky defaults of a file whose program is not known, if any code replaces them.
+    pub fn doubt_defaults(&self, file: &mut File) {
+        let entries = &file.content.entries;
+        let first = entries.iter().find(|entry| Place::of(&entry.origin).is_some());
+        let is_plain = matches!(
+            file.content.format,
+            Format::Properties | Format::Environment | Format::DotNet
+        );
+        let Some(first) = first.filter(|_| is_plain) else { return };
+        let keys = match file.client == crate::scenario::Client::Java {
+            true => &ABSENT_SETTINGS[..1],
+            false => &ABSENT_SETTINGS,
+        };
+        for key in keys {
+            let safe = Value::Written(key.values()[0].into());
+            let sets_it = |client: &Client| {
+                file.scopes.contains(&scope(client.role))
+                    && client.settings.get(key).is_some_and(|setting| setting.value == safe)
+            };
+            let name = key.name();
+            if self.findings.clients.iter().any(sets_it)
+                && entries.iter().all(|entry| !entry.name.ends_with(name))
+            {
+                let text =
+                    format!("{name} is not in this file, but the code that reads it may set it");
+                let unread = Some(name.into());
+                file.content.notes.push(Note { origin: first.origin.clone(), unread, text });
+            }
+        }
     }
 
     /// Returns whether the settings of any client were read from code.
@@ -197,7 +257,11 @@ impl Code {
     }
 
     /// Returns the clients that [`apply`](Self::apply) does not add to one of these applications.
-    pub fn applications(&self, frameworks: &[Framework]) -> Vec<CodeApplication> {
+    pub fn applications(
+        &self,
+        frameworks: &[Framework],
+        assumptions: &mut Assumptions,
+    ) -> Vec<CodeApplication> {
         let mut modules: BTreeMap<&str, CodeApplication> = BTreeMap::new();
         for client in &self.findings.clients {
             if frameworks.iter().any(|framework| self.belongs_to(client, framework)) {
@@ -208,7 +272,9 @@ impl Code {
                 kind: client.library.name.into(),
                 files: Vec::new(),
             });
-            application.files.push(configured(empty_file(client), &without_files(client)));
+            let mut client = without_files(client);
+            assumptions.complete(&mut client);
+            application.files.push(configured(empty_file(&client), &client));
         }
         modules.into_values().collect()
     }

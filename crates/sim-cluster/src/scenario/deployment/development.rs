@@ -1,6 +1,6 @@
 //! Tells which brokers and topics of a repository are for development.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use seedlog_config_files::{ContentKind, Format};
 
@@ -27,21 +27,37 @@ fn word_in(path: &Path, list: &'static str) -> Option<&'static str> {
     list.split(' ').find(|word| path.split(['/', '\\', '.', '-', '_']).any(|part| part == *word))
 }
 
+/// Returns the part of a path that can show its purpose, or `None` if it is always judged.
+fn judged_path(name: &str, scan: &ScanOptions) -> Option<PathBuf> {
+    let path = normalized(name.as_ref());
+    // The directories above the one that the user named say nothing about a file.
+    let below = scan.roots.iter().filter_map(|root| path.strip_prefix(normalized(root)).ok());
+    let path = below.min_by_key(|rest| rest.as_os_str().len()).unwrap_or(&path);
+    let is_named = path.as_os_str().is_empty();
+    let is_judged = scan.includes_development || is_named || word_in(path, PRODUCTION).is_some();
+    (!is_judged).then(|| path.into())
+}
+
 impl Development {
+    /// Judges code, a script or an overlay. The names of packages, below `src`, say nothing.
+    pub(super) fn of_path(name: &str, scan: &ScanOptions) -> Option<Development> {
+        let path = judged_path(name, scan)?;
+        let outer = PathBuf::from_iter(path.iter().take_while(|directory| *directory != "src"));
+        let reason = format!("its path has the word \"{}\"", word_in(&outer, DEVELOPMENT)?);
+        Some(Development {
+            name: name.into(),
+            place: Place { file: name.into(), line: None },
+            reason,
+        })
+    }
+
     /// `context` is any evidence from other files or containers.
     pub(super) fn of(
         found: &Found,
         scan: &ScanOptions,
         context: Option<&str>,
     ) -> Option<Development> {
-        let path = normalized(found.input.name.as_ref());
-        // The directories above the one that the user named say nothing about a file.
-        let below = scan.roots.iter().filter_map(|root| path.strip_prefix(normalized(root)).ok());
-        let path = below.min_by_key(|rest| rest.as_os_str().len()).unwrap_or(&path);
-        let is_named = path.as_os_str().is_empty();
-        if scan.includes_development || is_named || word_in(path, PRODUCTION).is_some() {
-            return None;
-        }
+        let path = &judged_path(&found.input.name, scan)?;
         // The name of a topic or of its team may have such a word, as in `test-results.yaml`.
         let runs_servers = found.kind != ContentKind::Topics
             || found.files.iter().any(|file| file.content.format == Format::Environment);

@@ -5,7 +5,7 @@ use std::fmt::{self, Display, Formatter};
 use seedlog::config::known;
 use seedlog_config_files::{Edit, Format, Scope};
 
-use super::{ANY_TOPIC, Deployment, Given, at};
+use super::{ANY_TOPIC, Deployment, Given, Place, at};
 use crate::scenario::catalog::name_in;
 use crate::scenario::client::Client;
 use crate::scenario::conflict::conflicting_settings;
@@ -72,6 +72,16 @@ impl Deployment {
             let value = value.trim_matches('"');
             let change = match key.rsplit_once('.')? {
                 ("cluster", "brokers") => external("cluster", format!("run {value} brokers")),
+                (_, name) if let Some(Place { file, line }) = self.assumed_place() => {
+                    let text = match setting(topic, key) {
+                        Some((_, "enable.auto.commit")) => "turn off enable.auto.commit".into(),
+                        Some((_, "processing.guarantee")) => "use exactly_once_v2".into(),
+                        Some((_, name)) => format!("set {name} to {value}"),
+                        None if name == "replication-factor" => format!("use {value} replicas"),
+                        None => return None,
+                    };
+                    Change { file: file.clone(), line: *line, text, under: None }
+                }
                 ("group", "workers") if value == "1" => {
                     external(CODE, "process the records of a partition in one thread".into())
                 }
@@ -114,6 +124,10 @@ impl Deployment {
             }
         }
         Some(changes)
+    }
+
+    fn assumed_place(&self) -> Option<&Place> {
+        self.files.iter().find_map(|file| file.assumed_at.as_ref())
     }
 
     /// Returns the entry that determines a setting. A topic inherits from the brokers.

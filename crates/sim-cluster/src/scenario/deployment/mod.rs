@@ -7,13 +7,16 @@
 //! - `modules` finds the applications of a repository, `code` their settings in source code, and
 //!   `clusters` its servers, of which `development` sets some aside.
 //! - `sources` says where each value comes from. `unread` and `guesses` say what is not known.
+//! - `assumptions` has what the user states about that, and `known_issues` the bugs of clients.
 
 mod applications;
+mod assumptions;
 mod clusters;
 mod code;
 mod development;
 mod edit;
 mod guesses;
+mod known_issues;
 mod modules;
 mod plain;
 mod repository;
@@ -37,9 +40,11 @@ use seedlog_config_files::{
     Cache, ConfigFile, Entry, Format, Input, MAX_BYTES, Origin, Scope, Value, may_affect_delivery,
 };
 
+pub use self::assumptions::{Assumption, AssumptionError, Assumptions, Question};
 pub use self::code::is_source_file;
 pub use self::development::Development;
 pub use self::edit::Change;
+pub use self::known_issues::{Exposure, KnownIssue};
 pub use self::repository::{Application, Repository, ScanOptions, ScanProgress, Subject, Variant};
 pub use self::sources::Source;
 pub use self::unread::{Place, Unread, UnreadKind};
@@ -89,11 +94,13 @@ struct File {
     scopes: BTreeSet<Scope>,
     client: Client,
     code: code::Spellings,
+    /// The line, if the file has only the values that are assumed for it.
+    assumed_at: Option<Place>,
 }
 
 impl File {
     fn new(content: ConfigFile, scopes: BTreeSet<Scope>, client: Client) -> File {
-        File { content, scopes, client, code: code::Spellings::default() }
+        File { content, scopes, client, code: code::Spellings::default(), assumed_at: None }
     }
 
     /// Returns the name of its framework or client library, if that is known.
@@ -296,7 +303,9 @@ impl Deployment {
                 }
                 Some(key) => {
                     let kind = UnreadKind::NotSimulated;
-                    self.add_unread(Unread::new(&note.origin, &scope, key, warning, kind));
+                    let mut unread = Unread::new(&note.origin, &scope, key, warning, kind);
+                    unread.in_code = file.code.doubt(&note.origin, key);
+                    self.add_unread(unread);
                 }
                 None => self.notes.warn(&warning),
             }
@@ -348,7 +357,7 @@ impl Deployment {
             // The value of an id does not affect a run.
             Value::Secret | Value::Unresolved(_) if name.ends_with(".id") => "unknown",
             Value::Secret | Value::Unresolved(_) => {
-                let mut warning = at(entry, "has no known value, so its default applies");
+                let mut warning = at(entry, "has no known value");
                 if let Value::Unresolved(variable) = &entry.value {
                     warning.cure = format!("pass --var {variable}=VALUE");
                 }

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 
 use seedlog_config_files::{Cache, ContentKind, Format};
 
-use super::code::Code;
+use super::code::{ABSENT_SETTINGS, Code};
 use super::survey::{Found, Group, directory, file_name, label, normalized};
-use super::{Deployment, Options, Variant};
+use super::{Deployment, File, Options, Unread, UnreadKind, Variant};
 
 /// The ends of the paths from the directory of an application to its configuration.
 const RESOURCE_DIRECTORIES: [&str; 3] = ["config", "META-INF", "src/main/resources"];
@@ -146,6 +146,9 @@ impl Group<'_> {
                 file.content.notes.retain(|note| note.unread.as_deref() != Some("include"));
             }
             let framework = self.is_module().then(|| code.apply(&self.path, &mut files));
+            if framework.is_none() {
+                files.iter_mut().for_each(|file| code.doubt_defaults(file));
+            }
             Ok(Deployment { framework, ..Deployment::in_repository(files)? })
         });
         let variables = self.members.iter().skip(1).find(|member| member.has_variables());
@@ -195,11 +198,20 @@ pub fn variants(
     all
 }
 
-/// Returns whether variables give a client only its address and its group.
+/// Returns whether variables or .NET settings give a client only its address and its group.
 pub fn has_only_names(deployment: &Deployment) -> bool {
-    deployment.unread.is_empty()
+    let is_partial =
+        |file: &File| matches!(file.content.format, Format::Environment | Format::DotNet);
+    // The default of a setting that is absent is unread if code sets it.
+    let is_absent = |unread: &Unread| {
+        let mut entries = deployment.files.iter().flat_map(|file| &file.content.entries);
+        unread.kind == UnreadKind::NotSimulated
+            && ABSENT_SETTINGS.iter().any(|key| key.name() == unread.key)
+            && entries.all(|entry| entry.name != unread.key)
+    };
+    deployment.unread.iter().all(is_absent)
         && deployment.settings.keys().all(|(_, name)| name == "group.id")
-        && deployment.files.iter().all(|file| file.content.format == Format::Environment)
+        && deployment.files.iter().all(is_partial)
 }
 
 pub fn is_connect(deployment: &Deployment) -> bool {

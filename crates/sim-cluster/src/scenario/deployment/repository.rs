@@ -1,14 +1,15 @@
 //! Says what is judged in a repository: each application on a sound cluster, and each cluster
 //! once, with sound clients.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use seedlog_config_files::{Cache, ContentKind};
+use seedlog_config_files::{Cache, ContentKind, Origin, Scope};
 
 use super::clusters::{self, Usage};
 use super::code::{Code, Framework};
 use super::survey::{Found, Group, Survey, Unreadable, label};
-use super::{Deployment, Development, Options, Place, Unread, modules};
+use super::{Assumptions, Deployment, Development, Options, Place, Unread, UnreadKind, modules};
 use crate::scenario::text::Error;
 
 /// Which brokers and topics of a repository to judge.
@@ -18,6 +19,10 @@ pub struct ScanOptions {
     /// The directories and files that the user named. Such a file is always judged.
     pub roots: Vec<PathBuf>,
     pub includes_development: bool,
+    /// The text of the paths that are the output of a tool such as `helm template`.
+    pub rendered: BTreeMap<PathBuf, String>,
+    /// The Kustomize overlays that may change Kafka settings, and were not rendered.
+    pub overlays: Vec<Place>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -83,11 +88,7 @@ impl Variant {
     /// Returns the place that cannot be read.
     #[must_use]
     pub fn error_place(&self) -> Option<Place> {
-        let place = &self.deployment.as_ref().err()?.place;
-        let line = place.rsplit_once(':').and_then(|(file, line)| {
-            Some(Place { file: file.into(), line: Some(line.parse().ok()?) })
-        });
-        line.or_else(|| Some(Place { file: place.clone(), line: None }))
+        Some(Place::parse(&self.deployment.as_ref().err()?.place))
     }
 }
 
@@ -107,10 +108,24 @@ impl Repository {
         scan: &ScanOptions,
         progress: &dyn Fn(ScanProgress),
     ) -> Repository {
+        Repository::scan_assuming(paths, options, scan, &mut Assumptions::default(), progress)
+    }
+
+    /// Like [`scan`](Self::scan). Applies the assumptions about code and about unread files. The
+    /// others are for [`Deployment::assuming`].
+    #[must_use]
+    pub fn scan_assuming(
+        paths: &[PathBuf],
+        options: &Options,
+        scan: &ScanOptions,
+        assumptions: &mut Assumptions,
+        progress: &dyn Fn(ScanProgress),
+    ) -> Repository {
         let cache = &mut Cache::default();
-        let Survey { found, unreadable, images } = Survey::of(paths, options, cache, progress);
+        let Survey { found, unreadable, images } =
+            Survey::of(paths, options, scan, cache, progress);
         progress(ScanProgress { stage: "reading source code", done: 0, total: 1 });
-        let code = Code::read(paths, options);
+        let code = Code::read(paths, options, scan, assumptions);
         let mut repository = Repository::default();
         for (name, file) in unreadable.into_iter().filter(|(name, _)| !code.has_read(name)) {
             repository.add_unreadable(&name, file);
@@ -134,14 +149,67 @@ impl Repository {
             repository.add_application(group, variants);
         }
         frameworks.dedup();
-        repository.add_code(&code, &frameworks);
+        repository.add_code(&code, &frameworks, assumptions);
+        repository.add_topics_and_overlays(&code, scan);
         let mut usage = Usage::default();
         let variants = repository.applications.iter().flat_map(|application| &application.variants);
         variants.flat_map(|variant| &variant.deployment).for_each(|clients| usage.add(clients));
         for group in servers {
             repository.add_servers(&group, &usage, options, cache);
         }
+        repository.settle_unread_files(assumptions);
         repository
+    }
+
+    fn add_topics_and_overlays(&mut self, code: &Code, scan: &ScanOptions) {
+        let overlays = scan.overlays.iter().map(|Place { file, line }| {
+            let origin = Origin::Line { file: file.as_str().into(), line: line.unwrap_or(1) };
+            let problem = "this overlay may change Kafka settings, and was not applied";
+            let fix = "install kustomize; if it fails or needs the network, check its output";
+            let warning = Error::new(&origin, "", problem, fix);
+            Unread::new(&origin, &Scope::Broker, "", warning, UnreadKind::Overlay)
+        });
+        let mut files: BTreeMap<String, Vec<Unread>> = BTreeMap::new();
+        for unread in code.topics().chain(overlays) {
+            let file = unread.place.as_ref().map(|place| place.file.clone());
+            files.entry(file.unwrap_or_default()).or_default().push(unread);
+        }
+        for (name, keys) in files {
+            if let Some(development) = Development::of_path(&name, scan) {
+                self.development.push(development);
+            } else if let Some(file) = Unreadable::of_keys(keys) {
+                self.add_unreadable(&name, file);
+            }
+        }
+    }
+
+    /// Replaces the unread keys of the files that are not read with the values assumed for them.
+    fn settle_unread_files(&mut self, assumptions: &mut Assumptions) {
+        let mut assumed = Vec::new();
+        self.applications.retain_mut(|file| {
+            let count = file.unread.len();
+            file.unread.retain(|unread| {
+                let Some(values) = assumptions.settle(unread) else { return true };
+                let place = unread.place.as_ref().expect("an assumption has a place");
+                let deployment = Deployment::of_assumed(place, &values, None).transpose();
+                assumed.extend(deployment.map(|deployment| (place.to_string(), deployment)));
+                false
+            });
+            if file.unread.len() == count {
+                return true;
+            }
+            let Some(rest) = Unreadable::of_keys(file.unread.clone()) else { return false };
+            file.variants = vec![Variant::of(Err(rest.error))];
+            true
+        });
+        for (name, deployment) in assumed {
+            let has_client =
+                deployment.as_ref().is_ok_and(|read| read.has_producer() || read.has_consumer());
+            let subject = if has_client { Subject::Application } else { Subject::Cluster };
+            self.entry(subject, &name, "assumed", Vec::new())
+                .variants
+                .push(Variant::of(deployment));
+        }
     }
 
     fn add_unreadable(&mut self, name: &str, Unreadable { error, keys }: Unreadable) {
@@ -162,8 +230,12 @@ impl Repository {
                 files.all(|file| code.has_read(&file.input.name))
             }
             Ok(worker) if modules::is_connect(worker) => {
-                self.development.iter().any(|broker| broker.place.file == first.input.name)
-                    && self.sets_aside(first, scan, Some("it runs with a broker for development"))
+                let mut brokers = self.development.iter();
+                let context = brokers
+                    .any(|broker| broker.place.file == first.input.name)
+                    .then_some("it runs with a broker for development");
+                (context.is_some() || first.has_variables())
+                    && self.sets_aside(first, scan, context)
             }
             Ok(client) => modules::has_only_names(client) && code.has_clients(),
         }
@@ -187,8 +259,8 @@ impl Repository {
         self.entry(Subject::Application, &name, &kind, group.labels()).variants.extend(variants);
     }
 
-    fn add_code(&mut self, code: &Code, frameworks: &[Framework]) {
-        for found in code.applications(frameworks) {
+    fn add_code(&mut self, code: &Code, frameworks: &[Framework], assumptions: &mut Assumptions) {
+        for found in code.applications(frameworks, assumptions) {
             let mut files =
                 Vec::from_iter(found.files.iter().flat_map(|file| file.content.names.clone()));
             files.sort();

@@ -227,8 +227,13 @@ fn a_manifest_is_read_with_only_the_config_maps_that_it_lacks() {
             ["b.yml", &map("b")],
         ],
     );
-    let all =
-        survey::Survey::of(&directory.paths, &Options::default(), &mut Cache::default(), &|_| {});
+    let all = survey::Survey::of(
+        &directory.paths,
+        &Options::default(),
+        &ScanOptions::default(),
+        &mut Cache::default(),
+        &|_| {},
+    );
     assert!(matches!(&all.found[0].context[..], [only] if only.name.ends_with("a.yml")));
 }
 

@@ -3,7 +3,7 @@
 use seedlog::config::{AcksSetting, OffsetReset};
 use seedlog_config_files::Scope;
 
-use super::{Deployment, Place, UnreadKind, section};
+use super::{Deployment, File, Place, UnreadKind, section};
 use crate::scenario::client::Client;
 use crate::scenario::{CommitMode, Scenario};
 
@@ -25,6 +25,8 @@ pub struct Source {
     /// The line that sets it, or for a client's default the file that configures the client.
     pub place: Option<Place>,
     pub is_guessed: bool,
+    /// The line that selects the version of the client, if the value is that version's default.
+    pub version: Option<Place>,
 }
 
 fn default_of(client: Option<Client>) -> String {
@@ -101,8 +103,15 @@ impl Deployment {
     fn source(&self, scope: &Scope, name: &str, default: &str, origin: &str) -> Source {
         let section = section(scope).map_or("listener", |section| section.name());
         let file = self.files.iter().rfind(|file| file.scopes.contains(scope));
-        let main = file.and_then(|file| file.content.names.first());
-        let place = main.map(|file| Place { file: file.clone(), line: None });
+        let main = file.and_then(|file| {
+            // The first file of an application need not have a Kafka setting.
+            let entries = file.content.entries.iter().filter(|_| file.code.library().is_none());
+            let mut places = entries.filter_map(|entry| Place::of(&entry.origin));
+            let first = file.content.names.first().cloned();
+            let has_setting = places.clone().any(|place| Some(&place.file) == first.as_ref());
+            places.next().filter(|_| !has_setting).map(|place| place.file).or(first)
+        });
+        let place = main.map(|file| Place { file, line: None });
         let Some(given) = self.origin(scope, name) else {
             let mut guesses =
                 self.unread.iter().filter(|unread| unread.kind == UnreadKind::Guessed);
@@ -116,9 +125,15 @@ impl Deployment {
                 origin,
                 place,
                 is_guessed,
+                version: None,
             };
         };
-        let origin = match self.files[given.file].code.default_of(scope, name) {
+        let File { code, content, .. } = &self.files[given.file];
+        let version = match code.default_of(scope, name) {
+            Some(_) => code.old_version(),
+            None => content.client_version_of(&given.entry).and_then(Place::of),
+        };
+        let origin = match code.default_of(scope, name) {
             Some(library) => format!("default of {library}"),
             None => given.entry.origin.to_string(),
         };
@@ -130,6 +145,7 @@ impl Deployment {
             origin,
             place: Place::of(&given.entry.origin).or(place),
             is_guessed: false,
+            version,
         }
     }
 
@@ -156,6 +172,7 @@ impl Deployment {
             origin,
             place,
             is_guessed: false,
+            version: None,
         }
     }
 }

@@ -7,7 +7,10 @@ use seedlog_config_files::{
     Cache, Content, ContentKind, Input, Scope, survey_cached, unread_variables,
 };
 
-use super::{Deployment, File, Options, ScanProgress, Unread, from_syntax, input, is_source_file};
+use super::{
+    Deployment, File, Options, ScanOptions, ScanProgress, Unread, from_syntax, input,
+    is_source_file,
+};
 use crate::scenario::client::Client;
 use crate::scenario::text::Error;
 
@@ -38,6 +41,10 @@ impl Unreadable {
     /// Collects the unread keys of files that configure nothing.
     pub fn of(files: Vec<File>) -> Option<Unreadable> {
         let keys = Deployment::in_repository(files).expect("there is no value to reject").unread;
+        Unreadable::of_keys(keys)
+    }
+
+    pub fn of_keys(keys: Vec<Unread>) -> Option<Unreadable> {
         let error = keys.iter().min_by_key(|key| !key.is_decisive())?.warning.clone();
         Some(Unreadable { error, keys })
     }
@@ -127,6 +134,7 @@ impl Survey {
     pub fn of(
         paths: &[PathBuf],
         options: &Options,
+        scan: &ScanOptions,
         cache: &mut Cache,
         progress: &dyn Fn(ScanProgress),
     ) -> Survey {
@@ -142,7 +150,7 @@ impl Survey {
                 done += 1;
                 progress(ScanProgress { stage: "reading files", done, total });
             });
-            for found in survey.directory(paths, cache) {
+            for found in survey.directory(paths, scan, cache) {
                 let name = found.input.name.clone();
                 if let Err(error) = survey.add(found, options, cache) {
                     survey.reject(name, error);
@@ -186,6 +194,7 @@ impl Survey {
     fn directory<'p>(
         &mut self,
         paths: impl Iterator<Item = &'p Path>,
+        scan: &ScanOptions,
         cache: &mut Cache,
     ) -> Vec<Found> {
         let mut all = Vec::new();
@@ -193,7 +202,13 @@ impl Survey {
         let mut module = Vec::new();
         let mut module_kinds = Vec::new();
         for path in paths {
-            let file = input(path);
+            let file = match scan.rendered.get(path) {
+                Some(text) => {
+                    let name = path.display().to_string();
+                    Ok(Input { name, bytes: text.as_bytes().into(), parts: None })
+                }
+                None => input(path),
+            };
             if file.as_ref().is_ok_and(|file| !may_be_relevant(file)) {
                 continue;
             }

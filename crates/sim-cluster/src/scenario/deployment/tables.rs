@@ -360,7 +360,9 @@ impl Builder<'_> {
         {
             return;
         }
-        if brokers < 3 || topic.replicas == Some(1) || deployment.knows_broker_defaults() {
+        let default = deployment.value(&Scope::Broker, "default.replication.factor");
+        let is_single = topic.replicas.map_or(default == Some("1"), |count| count == 1);
+        if brokers < 3 || is_single || deployment.knows_broker_defaults() {
             self.assume(format!("{name}=1, which is Kafka's default"));
         } else {
             self.assume(format!("{name}=2; add a topic description or server.properties"));

@@ -125,7 +125,7 @@ fn problems_name_their_line() {
     assert_eq!(
         warnings,
         [
-            "f:1: acks: has no known value, so its default applies; pass --var A=VALUE",
+            "f:1: acks: has no known value; pass --var A=VALUE",
             "f:2: lingre.ms: is not a known setting, and is not read; did you mean \"linger.ms\"?",
         ]
     );

@@ -3,6 +3,7 @@
 use std::fmt::{self, Display, Formatter};
 
 use seedlog_config_files::{Origin, Scope, may_affect_delivery};
+use seedlog_source_settings::Doubt;
 
 use super::{Change, Deployment};
 use crate::scenario::claims::ClaimKind;
@@ -39,6 +40,18 @@ impl Display for Place {
 }
 
 impl Place {
+    /// Reads `FILE` or `FILE:LINE`.
+    pub(super) fn parse(text: &str) -> Place {
+        let with_line = text.rsplit_once(':').and_then(|(file, line)| {
+            Some(Place { file: file.into(), line: Some(line.parse().ok()?) })
+        });
+        with_line.unwrap_or_else(|| Place { file: text.into(), line: None })
+    }
+
+    pub(super) fn in_code(place: &seedlog_source_settings::Place) -> Place {
+        Place { file: place.file.clone(), line: Some(place.line) }
+    }
+
     pub(super) fn of(origin: &Origin) -> Option<Place> {
         let Origin::Line { file, line } = origin else { return None };
         Some(Place { file: file.to_string(), line: Some(*line) })
@@ -62,6 +75,19 @@ pub struct Unread {
     effect: Effect,
     /// Whether it stands for the configuration of brokers, which are then assumed to be sound.
     hides_brokers: bool,
+    pub(super) in_code: Option<CodeDoubt>,
+    /// The value that its line has.
+    pub(super) shown: Option<&'static str>,
+}
+
+/// Why the code of a client does not show a setting.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct CodeDoubt {
+    pub doubt: Doubt,
+    /// The names of all settings that are unknown for this reason.
+    pub keys: Vec<&'static str>,
+    /// The names of the settings whose default is risky.
+    pub risky_defaults: Vec<&'static str>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,6 +99,12 @@ pub enum UnreadKind {
     SimilarConsumer,
     /// No file has the setting, and its default is not known. The safe value is simulated.
     Guessed,
+    /// A Kustomize overlay that was not applied.
+    Overlay,
+    /// Code or a script creates a topic with a value that may lose records.
+    TopicInCode,
+    /// The client library has a bug that depends on how it is called.
+    KnownIssue,
 }
 
 /// What a key can change.
@@ -150,8 +182,26 @@ impl Unread {
             topic: topic.filter(|name| !name.is_empty() && !name.starts_with("__")),
             fix: None,
             hides_brokers: *scope == Scope::Broker && is_reference(key),
+            in_code: None,
+            shown: None,
             warning,
             kind,
+        }
+    }
+
+    /// Returns the same line as another setting of a client.
+    pub(super) fn as_key(&self, key: &str) -> Unread {
+        Unread { key: key.into(), effect: Effect::of_client(key), ..self.clone() }
+    }
+
+    pub(super) fn general_risk(&self) -> &'static str {
+        match self.effect {
+            Effect::Anything => {
+                "it may stand for any setting, such as acks or the replicas of a topic"
+            }
+            Effect::Reading => "it may make consumers skip or repeat records",
+            Effect::Sending => "it may make sends fail, or duplicate or reorder records",
+            Effect::Timing => "it may make sends fail, or consumers skip or repeat records",
         }
     }
 
@@ -176,7 +226,10 @@ impl Unread {
     /// Returns whether the value of the key alone can violate a claim.
     #[must_use]
     pub fn is_decisive(&self) -> bool {
-        self.hides_brokers || has_any(&self.key, DURABILITY) || has_any(&self.key, OTHER_DECISIVE)
+        matches!(self.kind, UnreadKind::Overlay | UnreadKind::KnownIssue)
+            || self.hides_brokers
+            || has_any(&self.key, DURABILITY)
+            || has_any(&self.key, OTHER_DECISIVE)
     }
 }
 

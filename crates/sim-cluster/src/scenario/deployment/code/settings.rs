@@ -7,7 +7,8 @@ use seedlog_source_settings::{Client, Doubt, Key, Place, Preset, Relation, Role,
 
 use crate::scenario::catalog::librdkafka_name;
 use crate::scenario::client::Client as Simulated;
-use crate::scenario::deployment::{Change, File};
+use crate::scenario::deployment::unread::CodeDoubt;
+use crate::scenario::deployment::{self, Change, File};
 
 /// The longest default timeout of a request, with a margin for `linger.ms`, in milliseconds.
 const REQUEST_TIMEOUT: u32 = 61_000;
@@ -44,6 +45,40 @@ impl Spellings {
     /// Returns the library whose default a setting has.
     pub fn default_of(&self, _: &Scope, name: &str) -> Option<&str> {
         self.defaults.get(librdkafka_name(name)).map(String::as_str)
+    }
+
+    /// Returns where the client is created.
+    pub fn place(&self) -> Option<deployment::Place> {
+        Some(deployment::Place::in_code(&self.client.as_ref()?.place))
+    }
+
+    /// Returns the line that selects an old version of the library, which has other defaults.
+    pub fn old_version(&self) -> Option<deployment::Place> {
+        let client = self.client.as_ref()?;
+        let is_old = client.owner_of_defaults() != client.library.name;
+        client.version_place.as_ref().filter(|_| is_old).map(deployment::Place::in_code)
+    }
+
+    fn setting(&self, name: &str) -> Option<&Setting> {
+        let client = self.client.as_ref()?;
+        client.settings.get(&key(client, name)?)
+    }
+
+    pub fn is_unknown(&self, name: &str) -> bool {
+        self.setting(name).is_some_and(|setting| setting.value.text().is_none())
+    }
+
+    /// Returns the reason for a note about a setting of the client.
+    pub fn doubt(&self, at: &Origin, name: &str) -> Option<CodeDoubt> {
+        let own = self.setting(name).filter(|setting| origin(&setting.place) == *at)?;
+        let Value::Unknown(doubt) = own.value else { return None };
+        let client = self.client.as_ref()?;
+        let same = client.settings.iter().filter(|(key, other)| {
+            *other == own && (key.name() == name || client.explanation(**key, doubt).is_none())
+        });
+        let keys = same.map(|(key, _)| key.name()).collect();
+        let risky_defaults = client.risky_defaults.iter().map(|key| key.name()).collect();
+        Some(CodeDoubt { doubt, keys, risky_defaults })
     }
 
     /// Returns whether a setting has to be changed in code.

@@ -1,5 +1,7 @@
 //! End-to-end tests of `sim check` and of scenarios that include configuration files.
 
+mod certainty;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
