@@ -186,6 +186,10 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
             "check the error of every Produce, as kgo.AbortingFirstErrPromise does, and end with \
              kgo.TryAbort if one failed",
         ),
+        row(
+            Librdkafka, &[RetryWithoutIdempotence],
+            "set enable.idempotence=true, and max.in.flight=1 to avoid a known loss in librdkafka",
+        ),
         row(KafkaJs, &[Acks], "send with acks: -1"),
         row(
             KafkaJs, &[RetryWithoutIdempotence],
@@ -193,7 +197,7 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
         ),
         row(
             KafkaJs, &[SequenceReused],
-            "await each send before the next, or pass all messages to one send",
+            "await each send before the next, and limit each send to one partition",
         ),
         row(Aiokafka, &[Acks], "create the producer with acks=\"all\""),
         row(
