@@ -8,12 +8,18 @@ use crate::scenario::claims::{Claim, ClaimKind};
 /// The number of lines in a report up to its verdict.
 const HEADING_LINES: usize = 2;
 
+/// What `sim describe` explains for an undecided run.
+pub const INCONCLUSIVE_RUN: &str = "inconclusive-run";
+
 /// Formats the default report of a run with these claims.
 ///
 /// If the run held, its failed sends and delays come last. Records that were lost, duplicated or
 /// reordered stay near the verdict, even if the claims allow them.
 pub fn report(report: &Report, claims: &[Claim], timeline: &[String]) -> String {
-    if report.verdict != Verdict::Held || report.checks.is_empty() {
+    if report.verdict == Verdict::Undecided {
+        let help = row("help", &format!("sim describe {INCONCLUSIVE_RUN}"));
+        return print::report(report, timeline) + &help;
+    } else if report.verdict != Verdict::Held || report.checks.is_empty() {
         return print::report(report, timeline);
     }
     let mut result = report.clone();

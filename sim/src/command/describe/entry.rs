@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::{causes, faults, roles};
 use crate::command::check::rules::RULES;
+use crate::command::held::INCONCLUSIVE_RUN;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -74,6 +75,7 @@ pub struct Entry {
 
 pub fn sections() -> Vec<Section> {
     let mut all = Vec::from_iter(undecided::SECTIONS.iter().map(reasons));
+    all.push(simulated_runs());
     all.extend(causes::sections());
     all.extend(faults::sections());
     all.push(check_rules());
@@ -93,6 +95,26 @@ fn reasons(section: &undecided::Section) -> Section {
         title: section.title,
         introduction: section.introduction,
         entries: entries.collect(),
+    }
+}
+
+fn simulated_runs() -> Section {
+    let entry = Entry {
+        id: INCONCLUSIVE_RUN,
+        summary: "A simulated run violated nothing, but did not test what its scenario asks for."
+            .into(),
+        details: "A required count was not reached, a fault never took effect, a step could not \
+            run, a client did no work, or a claim could not be judged. The `reason` row says which."
+            .into(),
+        advice: "Try another seed, a longer run or more frequent faults. In a sweep, a few such \
+            seeds are normal, and `--undecided 5` allows 5% of them."
+            .into(),
+    };
+    Section {
+        kind: Kind::Undecided,
+        title: "Simulated runs",
+        introduction: "",
+        entries: vec![entry],
     }
 }
 
