@@ -29,6 +29,8 @@ pub enum Kind {
     Lock(Ecosystem),
     /// It may give values to variables.
     Data,
+    /// It may create topics. Shell scripts are [`Kind::Data`], because they also set variables.
+    Script,
 }
 
 const DATA: &str = "yml yaml json properties env toml conf ini cfg";
@@ -86,6 +88,8 @@ pub fn kind(name: &str) -> Option<Kind> {
             "sh" => Kind::Data,
             extension if is_listed(DATA, extension) => Kind::Data,
             _ if base.starts_with(".env") || base.starts_with("Dockerfile") => Kind::Data,
+            "bash" | "ps1" | "bat" | "cmd" | "mk" => Kind::Script,
+            _ if !base.contains('.') => Kind::Script,
             _ => return None,
         },
     })
@@ -126,5 +130,8 @@ pub fn is_input(path: &Path) -> bool {
 /// Returns whether a file is source code, a script, a build file or a lock file.
 pub fn is_source_file(path: &Path) -> bool {
     let name = path.to_string_lossy();
-    kind(&name).is_some_and(|kind| kind != Kind::Data) || name.ends_with(".sh")
+    // Most files without an extension are not scripts.
+    let is_named =
+        base_name(&name).contains('.') || is_listed("Makefile justfile", base_name(&name));
+    is_named && kind(&name).is_some_and(|kind| kind != Kind::Data) || name.ends_with(".sh")
 }

@@ -42,6 +42,8 @@ pub struct TopicRisk {
     pub setting: &'static str,
     /// `None` if the value is computed.
     pub value: Option<&'static str>,
+    /// Whether it is a command that Docker runs against `localhost`.
+    pub is_local: bool,
     pub place: Place,
 }
 
@@ -105,8 +107,8 @@ pub struct Client {
     pub version_place: Option<Place>,
     /// The name of the dependency, if its library is not known.
     pub(crate) package: Option<String>,
-    /// The settings whose default is not the safest value, or depends on an unknown version.
-    pub risky_defaults: BTreeSet<Key>,
+    /// The defaults of the library. If its version is not known, they are those of an old one.
+    pub defaults: BTreeMap<Key, String>,
     pub role: Role,
     pub place: Place,
     /// A key that is absent has the default of the library's preset.

@@ -1,11 +1,13 @@
 //! Groups files into modules, and collects their clients.
 //!
 //! - `client` reads the settings of one client.
-//! - `topics` finds the topics that code creates.
+//! - `topics` and `commands` find the topics that code and scripts create with a low `durability`.
 //! - `unread` finds the libraries for which no client was read.
 //! - `untraced` finds the settings that belong to no known client.
 
 mod client;
+mod commands;
+mod durability;
 mod topics;
 mod unread;
 mod untraced;
@@ -38,6 +40,7 @@ pub fn scan(inputs: &[Input], variables: &BTreeMap<String, String>) -> Findings 
     let root = common_directory(inputs);
     let mut ecosystems: BTreeMap<Ecosystem, Files> = BTreeMap::new();
     let mut data = Vec::new();
+    let mut scripts = Vec::new();
     for input in inputs.iter().filter(|input| !is_test(&input.name[root.len()..])) {
         match kind(&input.name) {
             Some(Kind::Source(ecosystem)) => {
@@ -52,12 +55,13 @@ pub fn scan(inputs: &[Input], variables: &BTreeMap<String, String>) -> Findings 
                 files.modules.insert(described_module(&input.name));
             }
             Some(Kind::Data) => data.push(input),
+            Some(Kind::Script) => scripts.push(input),
             None => {}
         }
     }
     let mut findings = Findings::default();
-    let scripts = data.iter().filter(|input| input.name.ends_with(".sh"));
-    findings.topic_risks.extend(scripts.flat_map(|script| topics::in_script(script)));
+    scripts.extend(data.iter().filter(|input| input.name.ends_with(".sh")));
+    findings.topic_risks.extend(scripts.into_iter().flat_map(commands::in_script));
     for (ecosystem, files) in ecosystems {
         let builds = Builds::read(&files.builds, ecosystem);
         let sources = files.parse(root, ecosystem);
@@ -76,9 +80,12 @@ pub fn scan(inputs: &[Input], variables: &BTreeMap<String, String>) -> Findings 
         let mut clients = by_module.concat();
         clients.extend(unread::clients(&clients, &files, &builds, &context, ecosystem));
         findings.clients.extend(clients);
-        let risks = sources.iter().flat_map(|source| topics::in_source(&program, source));
-        findings.topic_risks.extend(risks);
         findings.traced_files.extend(context.data.traced_files());
+        // The values that this looks up do not make a file traced.
+        for module in modules {
+            findings.topic_risks.extend(topics::in_module(&mut context, module));
+        }
+        findings.topic_risks.extend(sources.iter().flat_map(commands::in_strings));
     }
     findings
 }

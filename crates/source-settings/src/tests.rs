@@ -316,6 +316,7 @@ fn a_version_has_its_line_and_is_not_guessed() {
         &[
             ["?", "api 'o:kafka-clients:2.8.1'\napi 'o:kafka-clients:3.7.1'"],
             ["all", "api 'o:opentelemetry-kafka-clients-2.6:2.9'\nspringBootVersion = '3.3.0'"],
+            ["all", "springBootVersion = '3.2.5'\ntestImplementation 'o:kafka_2.13:2.8.1'"],
             ["?", "springBootVersion = '2.5.0'\napi 'o:spring-kafka:2.9.0'"],
         ],
     );
@@ -347,7 +348,20 @@ fn a_subclass_may_change_a_setting() {
         Key::Acks,
         "--- a.py\nfrom confluent_kafka import Producer\nclass A:\n  level = 'all'\n  \
          def __init__(self, more={}):\n    Producer({'acks': self.level})\n--- b.py\nCODE",
-        &[["?", "class B(A):\n  level = 1"], ["all", "class B:\n  level = 1"]],
+        &[
+            ["?", "class B(\n  Other,\n  A,\n):\n  level = 1"],
+            ["?", "from a import A as Base\nclass B(Base):\n  level = 1"],
+            ["all", "class B:\n  level = 1"],
+        ],
+    );
+    check(
+        Key::Acks,
+        "--- A.kt\nopen class A {\nopen fun level() = \"all\"\n\
+         fun open() = KafkaProducer<K, V>(mapOf(\"acks\" to level()))\n}\n--- B.kt\nCODE",
+        &[
+            ["?", "class B(\nval n: Int,\n) : A() {\noverride fun level() = \"1\"\n}"],
+            ["all", "class B(val a: A) {\nfun level() = \"1\"\n}"],
+        ],
     );
 }
 
@@ -394,6 +408,16 @@ fn a_topic_in_code_is_reported_unless_it_is_safe() {
         ["", "a.py", "NewTopic(n, 3, -1)"],
         ["replicas=1", "a.js", "admin.createTopics({ topics: [{ topic, replicationFactor: 1 }] })"],
         ["", "a.js", "deploy({ replicas: 1 })"],
+        ["replicas=?", "a.js", "admin.createTopics({ topics: [{ topic, replicationFactor }] })"],
+        ["", "a.js", "createTopics([{ name: 'min.insync.replicas', value: '2' }])"],
+        ["replicas=?", "A.java", "int N = 3;\nTopicBuilder.name(n).replicas(small ? 1 : N);"],
+        ["replicas=?", "A.java", "int N = 3;\nTopicBuilder.name(n).replicas(Math.min(n, N));"],
+        ["", "A.java", "@Value(\"${a.n:3}\")\nint n;\nTopicBuilder.name(t).replicas(n);"],
+        ["replicas=1", "a.go", "admin.CreateTopics(ctx, 3, 1, nil, topic)"],
+        ["replicas=1", "a.py", "run(['kafka-topics', '--replication-factor', '1'])"],
+        ["replicas=1", "Makefile", "rpk topic create ${t#*/} -r 1"],
+        ["replicas=2", "a.ps1", "kafka-topics --replica-assignment 1:2,2:3"],
+        ["min.insync.replicas=1", "alter", "kafka-configs --add-config a=b,min.insync.replicas=1"],
         ["replicas=1", "a.sh", "kafka-topics --create \\\n  --replication-factor=1"],
         ["replicas=?", "a.sh", "kafka-topics --create --replication-factor \"$COPIES\""],
         ["", "a.sh", "# --replication-factor 1\nkafka-topics --replication-factor 3"],

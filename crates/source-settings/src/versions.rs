@@ -5,7 +5,7 @@ use crate::model::{DeclaredVersion, Input, Place, Version};
 use crate::text::{contains_any, is_listed, last_name, letters};
 
 /// The last version of each library before its defaults changed.
-const LAST_OLD: Version = Version { major: 2, minor: 8 };
+pub const LAST_OLD: Version = Version { major: 2, minor: 8 };
 const FIRST_NEW: Version = Version { major: 3, minor: 0 };
 
 /// The names that precede the version of the Java client, by precedence.
@@ -75,10 +75,26 @@ struct Found<'a> {
     word: &'a Word<'a>,
 }
 
+/// Returns whether the first of some lines is part of a dependency that only tests have.
+fn is_for_tests(lines: &[String]) -> bool {
+    let first = &lines[0];
+    let entry = lines.iter().take(6).enumerate();
+    let mut entry = entry.take_while(|(index, line)| *index == 0 || !line.contains("dependency>"));
+    let is_last = first.contains("</dependency>");
+    let has_scope =
+        |(index, line): (usize, &String)| line.contains("<scope>test") && (index == 0 || !is_last);
+    let is_configuration = words(first).next().is_some_and(|word| word.starts_with("test"));
+    is_configuration && first.contains(':') || first.contains("% test") || entry.any(has_scope)
+}
+
 fn words_of<'a>(files: &[&'a Input]) -> Vec<Word<'a>> {
     let mut all = Vec::new();
     for file in files {
-        for (line, text) in (1..).zip(lines(file)) {
+        let lines = lines(file);
+        for (line, (index, text)) in (1..).zip(lines.iter().enumerate()) {
+            if is_for_tests(&lines[index..]) {
+                continue;
+            }
             let text = text.replace("${", "$");
             let kept = words(&text)
                 .filter(|word| !matches!(*word, "/artifactid" | "version" | "version.ref"));

@@ -110,6 +110,7 @@ fn a_consumer_with_assumed_settings_is_simulated_as_its_library() {
     );
     let report = check(&folder, " --claim skipped=0");
     let assumption = places(&report, "undecided", "assume").next().and_then(Value::as_str).unwrap();
+    assert!(assumption.contains("enable.auto.offset.store=true"), "{assumption}");
     let safe = assumption.replace("=true", "=false").replace("latest", "earliest");
     for (assumption, verdict) in [(assumption, "violated"), (&safe, "held")] {
         let report = check(&folder, &format!(" --claim skipped=0 --assume {assumption}"));
@@ -124,9 +125,17 @@ fn the_printed_assumption_has_the_value_that_the_line_shows() {
     assert_settles(&folder, "", "values.yaml:2:unclean.leader.election.enable=true", "violated");
     let script = "kafka-topics --create --replication-factor 1\n".repeat(3);
     let folder = repository("script", &[SPRING, ["topics.sh", &script]]);
-    assert_settles(&folder, "", "topics.sh:replicas=1,min.insync.replicas=1", "violated");
+    assert_settles(&folder, "", "topics.sh:replicas=1", "violated");
     let safe = check(&folder, " --assume topics.sh:replicas=3,min.insync.replicas=2");
     assert_eq!(safe["verdict"], "undecided");
+    let command = format!("#!/bin/sh\n{script}");
+    let in_bin = repository("bin", &[SPRING, ["bin/create-topics", &command]]);
+    assert_eq!(check(&in_bin, "")["verdict"], "undecided");
+    let stale = "# seedlog: assume replicas=3\nkafka-topics \\\n  --replication-factor 1";
+    write(&folder, "topics.sh", stale);
+    assert_eq!(check(&folder, "")["verdict"], "undecided");
+    write(&folder, "topics.sh", stale.replace("replicas=3", "no-effect"));
+    assert_eq!(check(&folder, "")["verdict"], "held");
     assert_eq!(
         check(&repository("local", &[SPRING, ["dev/topics.sh", &script]]), "")["verdict"],
         "held"
@@ -191,8 +200,39 @@ fn overlays_and_charts_are_rendered() {
     ];
     let folder = repository("helm", &files);
     assert_eq!(check(&folder, "")["verdict"], "held");
-    write(&folder, "chart/values-prod.yaml", "kafka: {acks: 1}");
-    assert_eq!(check(&folder, "")["verdict"], "violated");
+    for (name, verdict) in [
+        ("chart/values-dev.yaml", "held"),
+        ("chart/prod.yaml", "violated"),
+        ("chart/values/prod.yaml", "violated"),
+    ] {
+        let folder = repository("helm", &[&files[..], &[[name, "kafka: {acks: 1}"]]].concat());
+        assert_eq!(check(&folder, "")["verdict"], verdict, "{name}");
+    }
+    let elsewhere = ["envs/prod/values.yaml", "kafka: {acks: 1}"];
+    assert_ne!(
+        check(&repository("helm", &[&files[..], &[elsewhere]].concat()), "")["verdict"],
+        "held"
+    );
+}
+
+#[test]
+#[ignore = "needs kustomize"]
+fn a_rendered_overlay_hides_no_file() {
+    let unsafe_topic =
+        CLUSTER.replace("replicas: 3, config: {min.insync.replicas: 2}", "replicas: 1");
+    let overlay = OVERLAY.replace("../base", "../prod").replace("value: 1", "value: 3");
+    for name in ["dev/kustomization.yaml", "staging/kustomization.yaml"] {
+        let files = [
+            ["prod/kafka.yaml", &unsafe_topic],
+            ["prod/kustomization.yaml", "resources: [kafka.yaml]"],
+            [name, &overlay],
+        ];
+        assert_eq!(check(&repository("used", &files), "")["verdict"], "violated", "{name}");
+    }
+    let generator = "namePrefix: kafka-\npatches: []\nsecretGenerator: [{name: a, files: \
+        [producer.properties]}]";
+    let files = [["kustomization.yaml", generator], ["producer.properties", "acks=1"]];
+    assert_eq!(check(&repository("secret", &files), "")["verdict"], "violated");
 }
 
 #[test]

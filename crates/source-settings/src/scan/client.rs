@@ -12,6 +12,7 @@ use crate::program::{MAX_OCCURRENCES, Program, prefer};
 use crate::sites::Site;
 use crate::syntax::Span;
 use crate::text::{contains_any, is_listed};
+use crate::versions::LAST_OLD;
 
 /// Returns a client once for each set of options with which its methods are called.
 pub fn read<'a>(
@@ -68,12 +69,6 @@ pub fn read<'a>(
     let is_bean = name.function().is_some_and(|function| {
         name.source.span(function.at.start.saturating_sub(16)..function.at.start).has("Bean")
     });
-    let is_risky = |key: Key, variant: &Configuration| {
-        let default = default(site, version, key, variant.inherits);
-        default
-            .zip(key.values().first())
-            .is_some_and(|(value, safest)| value.text() != Some(safest))
-    };
     let client = |variant: &Configuration| Client {
         module: name.source.module.into(),
         ecosystem: library.ecosystem,
@@ -81,7 +76,7 @@ pub fn read<'a>(
         version,
         version_place: declared.map(|declared| declared.place.clone()),
         package: None,
-        risky_defaults: role.keys().iter().copied().filter(|key| is_risky(*key, variant)).collect(),
+        defaults: defaults(site, version, variant.inherits),
         role,
         place: name.place(),
         settings: settings(site, version, variant),
@@ -243,6 +238,28 @@ fn default(site: Site, version: Option<Version>, key: Key, inherits: bool) -> Op
         [constructor.defaults, library.defaults, preset_defaults(library.preset(constructor.role))];
     let value = lists.into_iter().find_map(|list| listed_default(list, key));
     value.filter(|_| !inherits).map(|value| Value::Default(value.into()))
+}
+
+/// The defaults of a preset that the simulated client has too, and no finding refers to.
+fn other_defaults(preset: Preset) -> &'static str {
+    match preset {
+        Preset::Java | Preset::Spring => "isolation.level=read_uncommitted",
+        Preset::Librdkafka => "enable.auto.offset.store=true",
+        Preset::Sarama => "retries=3 isolation.level=read_uncommitted",
+        Preset::KafkaJs => "retries=5",
+    }
+}
+
+fn defaults(site: Site, version: Option<Version>, inherits: bool) -> BTreeMap<Key, String> {
+    let role = site.constructor.role;
+    let version = version.or(Some(LAST_OLD));
+    let default = |key: &Key| {
+        let own =
+            default(site, version, *key, false).and_then(|value| value.text().map(String::from));
+        let other = || listed_default(other_defaults(site.library.preset(role)), *key);
+        Some((*key, own.or_else(|| other().map(String::from))?))
+    };
+    role.keys().iter().filter(|_| !inherits).filter_map(default).collect()
 }
 
 fn settings(site: Site, version: Option<Version>, given: &Configuration) -> BTreeMap<Key, Setting> {

@@ -1,131 +1,120 @@
-//! Finds the lines that may create a topic which loses records.
+//! Finds the calls that may create a topic which loses records.
 
+use super::durability::{REPLICAS, SETTINGS};
 use crate::bindings::{Bound, Resolver};
+use crate::evaluate::Context;
+use crate::files::Ecosystem;
 use crate::lexer::Class;
-use crate::model::{Input, Place, TopicRisk};
-use crate::program::Program;
+use crate::model::TopicRisk;
 use crate::syntax::{Source, Span};
 use crate::text::{is_listed, letters};
 
-/// A source is searched only if it has one of these.
+/// A module is searched only if it has one of these.
 const CREATORS: &str = "TopicBuilder NewTopic createTopic createTopics CreateTopic CreateTopics \
     CreateTopicsAsync create_topic create_topics TopicSpecification TopicDetail RetryableTopic";
-/// The calls whose arguments include the number of replicas as the third.
-const POSITIONAL: &str = "NewTopic create_topic";
-const SCRIPT_OPTION: &str = "--replication-factor";
+/// The names that are about a topic only in a source with one of those.
+const GENERAL_NAMES: &str = "replicas fixed";
+const CASTS: &str = "short int int16 int32 toShort Optional of valueOf String ( ) .";
 
-struct Durability {
-    setting: &'static str,
-    /// Its names in code, by their letters.
-    names: &'static str,
-    is_safe: fn(&str) -> bool,
+/// Returns the tokens of an expression without casts and dots.
+fn parts(value: Span<'_>) -> Vec<Span<'_>> {
+    value.each().filter(|token| token.is(Class::Text) || !is_listed(CASTS, token.text())).collect()
 }
 
-const REPLICAS: Durability = Durability {
-    setting: "replicas",
-    names: "replicas replicationfactor fixed",
-    // -1 selects the default of the brokers.
-    is_safe: |value| value.parse::<i32>().is_ok_and(|count| count >= 3 || count == -1),
-};
+fn is_name(token: &Span<'_>) -> bool {
+    token.is(Class::Word)
+        && token.text().starts_with(|first: char| !first.is_ascii_digit())
+        && token.text().to_lowercase().parse::<bool>().is_err()
+}
 
-const SETTINGS: [Durability; 3] = [
-    REPLICAS,
-    Durability {
-        setting: "min.insync.replicas",
-        names: "mininsyncreplicas mininsyncreplicasconfig",
-        is_safe: |value| value.parse::<u32>().is_ok_and(|count| count >= 2),
-    },
-    Durability {
-        setting: "unclean.leader.election.enable",
-        names: "uncleanleaderelectionenable uncleanleaderelectionenableconfig",
-        is_safe: |value| value.eq_ignore_ascii_case("false"),
-    },
-];
+/// Returns the values of a literal, of a constant or of a property. `None` stands for any other.
+fn values<'a>(context: &mut Context<'a>, value: Span<'a>) -> Vec<Option<String>> {
+    let mut tokens = parts(value);
+    if let Some(name) = tokens.last().filter(|_| tokens.iter().all(is_name)) {
+        let bindings = Resolver { program: context.program, stack: Vec::new() }.resolve(*name);
+        let [binding] = bindings[..] else { return vec![None] };
+        let Bound::Expression(constant) = binding.value else { return vec![None] };
+        tokens = parts(constant);
+    }
+    let text = String::from_iter(tokens.iter().map(|token| token.text()));
+    let placeholder = text.trim_start_matches('\\').strip_prefix("${");
+    let Some(inner) = placeholder.and_then(|rest| rest.strip_suffix('}')) else {
+        return vec![Some(text)];
+    };
+    let (name, default) = inner.split_once(':').unwrap_or((inner, ""));
+    let path = letters(name);
+    let items = context.data.find(value.source.module, &path, |item| item.path == path);
+    let mut all = Vec::from_iter(items.iter().map(|item| Some(item.value.into())));
+    if items.iter().all(|item| item.is_optional()) {
+        all.push(Some(default.into()));
+    }
+    all
+}
 
-/// Returns the literal that an expression has inside of casts, or through one constant.
-fn literal<'a>(program: &'a Program<'a>, value: Span<'a>) -> Option<String> {
-    const CASTS: &str = "short int int16 int32 toShort Optional of valueOf String";
-    let direct = |value: Span<'a>| {
-        let tokens = value.each().map(Span::text);
-        String::from_iter(tokens.filter(|text| !is_listed(CASTS, text) && !"().".contains(text)))
-    };
-    let is_name = |token: &Span<'a>| {
-        token.is(Class::Word)
-            && token.text().starts_with(char::is_alphabetic)
-            && !is_listed(CASTS, token.text())
-            && !token.text().eq_ignore_ascii_case("false")
-    };
-    let Some(name) = value.each().rfind(is_name) else { return Some(direct(value)) };
-    let bindings = Resolver { program, stack: Vec::new() }.resolve(name);
-    let [binding] = bindings[..] else { return None };
-    let Bound::Expression(constant) = binding.value else { return None };
-    Some(direct(constant))
+fn is_declared(name: Span<'_>) -> bool {
+    name.function().is_some_and(|own| own.at.start == name.start || own.parameters.contains(name))
 }
 
 /// Returns the expression that this occurrence of a setting's name is given.
 fn given(name: Span<'_>) -> Option<Span<'_>> {
     let is_key = name.is(Class::Text) || name.text().ends_with("_CONFIG");
-    let is_field = is_listed("( { ,", name.before(1)) || name.qualifier().is_some();
-    let is_parameter = name.function().is_some_and(|function| function.parameters.contains(name));
-    let has_value = match name.after(1) {
-        "," | "to" | "->" | "=>" => is_key,
-        ":" | "=" => is_field && !is_parameter,
-        "(" => name.after(2) != ")" && name.function().is_none_or(|own| own.at.start != name.start),
-        _ => false,
+    let is_element = is_listed("( { ,", name.before(1));
+    let is_in_object = name.source.ecosystem == Ecosystem::Node
+        && name.parent().is_some_and(|open| open.code() == "{" && open.partner().after(1) != "=");
+    let distance = match name.after(1) {
+        _ if is_declared(name) => return None,
+        "," if is_key && name.after(2) == "value" && name.after(3) == ":" => 4,
+        "," | "to" | "->" | "=>" if is_key => 2,
+        "," | "}" if is_element && is_in_object && !name.line().has("import") => 0,
+        ":" | "=" if is_element || name.qualifier().is_some() => 2,
+        "(" if name.after(2) != ")" => 2,
+        _ => return None,
     };
-    let value = name.shifted(2).expression();
-    (has_value && !is_listed("number Int Short", value.code())).then_some(value)
+    Some(name.shifted(distance).expression())
+        .filter(|value| !is_listed("number Int Short", value.code()))
 }
 
-/// Returns the third argument of a call that takes a name, partitions and replicas.
+/// Returns the third argument of a call that takes the replicas there.
 fn positional(name: Span<'_>) -> Option<Span<'_>> {
-    let is_call =
-        name.after(1) == "(" && name.function().is_none_or(|own| own.at.start != name.start);
+    if !is_listed(CREATORS, name.text()) || name.after(1) != "(" || is_declared(name) {
+        return None;
+    }
     let arguments = name.shifted(1).inside().elements();
-    let third =
-        arguments.get(2).copied().filter(|_| is_call && is_listed(POSITIONAL, name.text()))?;
+    // franz-go takes a context, the partitions, the replicas, the settings and the topics.
+    let is_of_franz_go = name.source.ecosystem == Ecosystem::Go && arguments.len() >= 5;
+    let third = *arguments
+        .get(2)
+        .filter(|_| is_of_franz_go || is_listed("NewTopic create_topic", name.text()))?;
     (!is_listed("= :", third.after(1)) && !third.has("empty Fixed")).then_some(third)
 }
 
-pub fn in_source<'a>(program: &'a Program<'a>, source: &'a Source<'a>) -> Vec<TopicRisk> {
-    if CREATORS.split(' ').all(|word| program.within(word, source.all()).is_empty()) {
-        return Vec::new();
-    }
+pub fn in_module<'a>(context: &mut Context<'a>, sources: &'a [Source<'a>]) -> Vec<TopicRisk> {
+    let program = context.program;
+    let creates = |source: &'a Source<'a>| {
+        CREATORS.split(' ').any(|word| !program.within(word, source.all()).is_empty())
+    };
     let mut risks = Vec::new();
-    for name in source.all().each().filter(|token| !token.is(Class::Symbol)) {
-        let spelled = letters(name.text());
-        let named = SETTINGS.iter().find(|setting| is_listed(setting.names, &spelled));
-        let value = if named.is_some() { given(name) } else { positional(name) };
-        let Some(value) = value else { continue };
-        let Durability { setting, is_safe, .. } = named.unwrap_or(&REPLICAS);
-        let literal = literal(program, value);
-        if !literal.as_deref().is_some_and(is_safe) {
-            risks.push(risk(setting, literal.as_deref(), name.place()));
+    if !sources.iter().any(creates) {
+        return risks;
+    }
+    for source in sources {
+        let is_creator = creates(source);
+        for name in source.all().each().filter(|token| !token.is(Class::Symbol)) {
+            let spelled = letters(name.text());
+            let named = SETTINGS.iter().find(|setting| is_listed(setting.names, &spelled));
+            let value = match named {
+                Some(_) if is_creator || !is_listed(GENERAL_NAMES, &spelled) => given(name),
+                Some(_) => None,
+                None => positional(name),
+            };
+            let values = value.map(|value| values(context, value)).unwrap_or_default();
+            let setting = named.unwrap_or(&REPLICAS);
+            let risk = values.iter().find_map(|value| setting.risk(value.as_deref(), name.place()));
+            let is_certain = values.len() == 1;
+            risks.extend(
+                risk.map(|risk| TopicRisk { value: risk.value.filter(|_| is_certain), ..risk }),
+            );
         }
     }
     risks
-}
-
-pub fn in_script(script: &Input) -> Vec<TopicRisk> {
-    let mut risks = Vec::new();
-    for (line, text) in (1..).zip(script.text.lines()) {
-        let code = text.split('#').next().unwrap_or_default();
-        let words = code.split([' ', '\t', '=', '"', '\'']).filter(|word| !word.is_empty());
-        for pair in Vec::from_iter(words).windows(2) {
-            let name = if pair[0] == SCRIPT_OPTION { REPLICAS.setting } else { pair[0] };
-            let is_option = pair[0] != REPLICAS.setting;
-            let found = SETTINGS.iter().find(|known| is_option && known.setting == name);
-            if let Some(Durability { setting, is_safe, .. }) = found
-                && !is_safe(pair[1])
-            {
-                risks.push(risk(setting, Some(pair[1]), Place { file: script.name.clone(), line }));
-            }
-        }
-    }
-    risks
-}
-
-fn risk(setting: &'static str, literal: Option<&str>, place: Place) -> TopicRisk {
-    let value = ["1", "2", "true"].into_iter().find(|weak| literal == Some(weak));
-    TopicRisk { setting, value, place }
 }

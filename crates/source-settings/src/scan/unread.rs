@@ -45,7 +45,7 @@ impl Unread<'_> {
                 version: None,
                 version_place: None,
                 package: self.package.clone(),
-                risky_defaults: BTreeSet::new(),
+                defaults: BTreeMap::new(),
                 role,
                 place: self.place.clone(),
                 settings: BTreeMap::new(),

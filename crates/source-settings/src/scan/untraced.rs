@@ -1,6 +1,6 @@
 //! Finds the settings that were not traced to a client, and may apply to any of their module.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::evaluate::Context;
 use crate::files::Ecosystem;
@@ -131,7 +131,7 @@ pub fn add<'a>(context: &mut Context<'a>, sources: &[Source], clients: &mut Vec<
                         version: None,
                         version_place: None,
                         package: None,
-                        risky_defaults: BTreeSet::new(),
+                        defaults: BTreeMap::new(),
                         role,
                         place,
                         settings: BTreeMap::new(),

@@ -160,6 +160,13 @@ pub fn collect(outcome: &Outcome<'_>) -> Vec<Finding> {
     }
     let mut findings = merged(all);
     widen_questions(&mut findings);
+    for finding in &mut findings {
+        let place = finding.occurrences[0].place.as_ref();
+        if let Some(source) = place.and_then(|place| outcome.source_of(place)) {
+            let text = format!("that line is generated; change {source}, or a file that it uses");
+            finding.advice.insert(0, ("source", text));
+        }
+    }
     findings.sort_by_key(|finding| {
         let Finding { level, rank, is_of_servers, rule, .. } = *finding;
         // Only acks=0 loses records without the failure of a broker.
@@ -422,6 +429,10 @@ fn of_unread(
         finding.rank = worst.unwrap_or(finding.rank);
     } else if level == Level::Undecided && unread.kind != UnreadKind::UnknownValue {
         finding.ignorable_key = Some(unread.key.clone());
+    }
+    if let Some(place) = unread.place.as_ref().filter(|_| unread.kind == UnreadKind::TopicInCode) {
+        let unused = option("--assume", &format!("{}:no-effect", place.file));
+        finding = finding.with_help(&format!("if production does not use these topics: {unused}"));
     }
     finding.with_help(&unread.warning.cure)
 }

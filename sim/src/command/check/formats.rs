@@ -135,8 +135,8 @@ pub fn finding(finding: &Finding) -> Value {
     })
 }
 
-pub fn rendered(Rendered { name, command }: &Rendered) -> Value {
-    json!({"name": name.display().to_string(), "command": command})
+pub fn rendered(Rendered { name, command, source }: &Rendered) -> Value {
+    json!({"name": name.to_string_lossy(), "command": command, "source": source.to_string_lossy()})
 }
 
 fn occurrence(occurrence: &Occurrence) -> Value {

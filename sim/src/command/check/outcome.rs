@@ -49,6 +49,13 @@ impl<'a> Outcome<'a> {
         results.filter_map(|result| result.as_ref().err())
     }
 
+    /// Returns the file from which the output with a place was rendered.
+    pub fn source_of(&self, place: &Place) -> Option<Place> {
+        let rendered =
+            self.rendered.iter().find(|rendered| rendered.name.as_os_str() == &*place.file)?;
+        Some(Place { file: rendered.source.display().to_string(), line: None })
+    }
+
     pub fn has_simulations(&self) -> bool {
         self.summaries.iter().any(|summary| !summary.analyses.is_empty())
     }

@@ -144,7 +144,7 @@ impl Report<'_> {
         if !self.outcome.applications.is_empty() && !self.outcome.args.exclude.is_empty() {
             rows.push(("excluded", self.listed(&self.outcome.args.exclude)));
         }
-        let rendered = self.outcome.rendered.iter().map(|Rendered { name, command }| {
+        let rendered = self.outcome.rendered.iter().map(|Rendered { name, command, .. }| {
             ("rendered", format!("{} is the output of `{command}`", name.display()))
         });
         rows.extend(rendered.take(if self.is_full { usize::MAX } else { MAX_ITEMS }));

@@ -21,7 +21,8 @@ pub fn log(outcome: &Outcome<'_>, findings: &[Finding]) -> Value {
     let mut results = Vec::new();
     for finding in findings {
         rules.entry(finding.rule).or_insert_with(|| rule(finding));
-        results.extend(finding.occurrences.iter().map(|occurrence| result(finding, occurrence)));
+        let occurrences = finding.occurrences.iter();
+        results.extend(occurrences.map(|occurrence| result(outcome, finding, occurrence)));
     }
     let driver = json!({
         "name": "seedlog sim check",
@@ -31,7 +32,10 @@ pub fn log(outcome: &Outcome<'_>, findings: &[Finding]) -> Value {
     let run = json!({
         "tool": { "driver": driver },
         "results": results,
-        "properties": { "verdict": outcome.verdict().map(Verdict::name) },
+        "properties": {
+            "verdict": outcome.verdict().map(Verdict::name),
+            "assumed": Vec::from_iter(outcome.assumptions.used().map(ToString::to_string)),
+        },
     });
     json!({ "$schema": SCHEMA, "version": "2.1.0", "runs": [run] })
 }
@@ -48,7 +52,7 @@ fn rule(finding: &Finding) -> Value {
     })
 }
 
-fn result(finding: &Finding, occurrence: &Occurrence) -> Value {
+fn result(outcome: &Outcome<'_>, finding: &Finding, occurrence: &Occurrence) -> Value {
     let level = match finding.level {
         Level::Error => "error",
         Level::Undecided | Level::Warning => "warning",
@@ -61,11 +65,12 @@ fn result(finding: &Finding, occurrence: &Occurrence) -> Value {
     rows.extend(finding.advice.iter().cloned());
     let mut text = headline(finding, occurrence);
     text.extend(rows.iter().map(|(label, text)| format!("\n{label}: {text}")));
+    let place = occurrence.place.clone().map(|place| outcome.source_of(&place).unwrap_or(place));
     json!({
         "ruleId": finding.rule,
         "level": level,
         "message": { "text": text },
-        "locations": Vec::from_iter(occurrence.place.as_ref().map(location)),
+        "locations": Vec::from_iter(place.as_ref().map(location)),
         "properties": { "level": finding.level.name() },
     })
 }

@@ -1,5 +1,7 @@
 //! Lists the files of a repository that may have Kafka configuration.
 
+use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
@@ -7,6 +9,7 @@ use ignore::{DirEntry, WalkBuilder};
 
 use super::error::CheckError;
 use super::progress::Progress;
+use super::render::KUSTOMIZATIONS;
 use crate::scenario::deployment::is_source_file;
 
 const EXTENSIONS: [&str; 15] = [
@@ -74,12 +77,16 @@ fn is_skipped(entry: &DirEntry) -> bool {
                 BUILD_FILES.iter().any(|end| it.file_name().to_string_lossy().ends_with(end))
             })
     };
+    let has_script = || {
+        let mut files = path.read_dir().into_iter().flatten().flatten().map(|file| file.path());
+        files.any(|file| file.is_file() && is_script(&file))
+    };
     entry.file_type().is_some_and(|it| it.is_dir())
         && ((DEPENDENCIES.contains(&&*name) && !path.join("src/main").is_dir())
             || path.ends_with("src/test")
             || path.ends_with("src/it/resources")
             || path.ends_with("src/it/java")
-            || (OUTPUTS.contains(&&*name) && is_built()))
+            || (OUTPUTS.contains(&&*name) && is_built() && !(name == "bin" && has_script())))
 }
 
 fn is_candidate(path: &Path) -> bool {
@@ -88,8 +95,15 @@ fn is_candidate(path: &Path) -> bool {
     (has_extension
         || name.starts_with(".env")
         || name.starts_with("dockerfile")
-        || is_source_file(path))
+        || KUSTOMIZATIONS.iter().any(|known| path.ends_with(known))
+        || is_source_file(path)
+        || !name.contains('.') && path.is_file() && is_script(path))
         && path.is_file()
+}
+
+fn is_script(path: &Path) -> bool {
+    let mut start = [0; 2];
+    File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok() && start == *b"#!"
 }
 
 fn exclusions(patterns: &[String]) -> Result<Gitignore, ignore::Error> {

@@ -165,6 +165,10 @@ impl Assumptions {
         all
     }
 
+    fn load(&mut self, place: &Place) {
+        self.files.entry(place.file.clone()).or_insert_with(|| read_lines(place.file.as_ref()));
+    }
+
     /// Returns the lines of a file from one line on.
     fn lines_from(&self, place: &Place) -> &[String] {
         let index = place.line.and_then(|line| usize::try_from(line.checked_sub(1)?).ok());
@@ -174,12 +178,17 @@ impl Assumptions {
 
     /// Reads the comment at the end of a line, and the lines of comments directly above it.
     fn comments(&mut self, place: &Place) -> Vec<Assumption> {
-        self.files.entry(place.file.clone()).or_insert_with(|| read_lines(place.file.as_ref()));
+        self.load(place);
         let mut all = Vec::new();
         for line in (1..=place.line.unwrap_or(0)).rev() {
             let at = Place { file: place.file.clone(), line: Some(line) };
             let text = self.lines_from(&at).first().map_or("", |text| text.trim());
-            if at != *place && !COMMENT_STARTS.iter().any(|start| text.starts_with(start)) {
+            // A command that continues on the next line cannot have a comment between its lines.
+            let is_continued = text.ends_with('\\');
+            if at != *place
+                && !is_continued
+                && !COMMENT_STARTS.iter().any(|start| text.starts_with(start))
+            {
                 break;
             }
             let Some((_, list)) = text.split_once(MARKER) else { continue };

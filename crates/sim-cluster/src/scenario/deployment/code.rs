@@ -139,6 +139,13 @@ impl Code {
         })
     }
 
+    /// Returns whether a script creates its risky topics only in a local container.
+    pub fn is_local(&self, file: &str) -> bool {
+        let mut risks =
+            self.findings.topic_risks.iter().filter(|risk| risk.place.file == file).peekable();
+        risks.peek().is_some() && risks.all(|risk| risk.is_local)
+    }
+
     /// Reports the risky defaults of a file whose program is not known, if any code replaces them.
     pub fn doubt_defaults(&self, file: &mut File) {
         let entries = &file.content.entries;

@@ -40,7 +40,8 @@ fn judged_path(name: &str, scan: &ScanOptions) -> Option<PathBuf> {
 
 impl Development {
     /// Judges code, a script or an overlay. The names of packages, below `src`, say nothing.
-    pub(super) fn of_path(name: &str, scan: &ScanOptions) -> Option<Development> {
+    #[must_use]
+    pub fn of_path(name: &str, scan: &ScanOptions) -> Option<Development> {
         let path = judged_path(name, scan)?;
         let outer = PathBuf::from_iter(path.iter().take_while(|directory| *directory != "src"));
         let reason = format!("its path has the word \"{}\"", word_in(&outer, DEVELOPMENT)?);
@@ -49,6 +50,14 @@ impl Development {
             place: Place { file: name.into(), line: None },
             reason,
         })
+    }
+
+    /// Returns a script whose commands are for a broker in a local container.
+    pub(super) fn of_local_script(name: &str, scan: &ScanOptions) -> Option<Development> {
+        judged_path(name, scan)?;
+        let reason = "it runs its commands with Docker, against localhost".into();
+        let place = Place { file: name.into(), line: None };
+        Some(Development { name: name.into(), place, reason })
     }
 
     /// `context` is any evidence from other files or containers.

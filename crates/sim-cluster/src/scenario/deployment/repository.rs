@@ -23,6 +23,8 @@ pub struct ScanOptions {
     pub rendered: BTreeMap<PathBuf, String>,
     /// The Kustomize overlays that may change Kafka settings, and were not rendered.
     pub overlays: Vec<Place>,
+    /// The files that were left out of the paths, because they are for development.
+    pub development: Vec<Development>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -158,6 +160,7 @@ impl Repository {
             repository.add_servers(&group, &usage, options, cache);
         }
         repository.settle_unread_files(assumptions);
+        repository.development.extend(scan.development.iter().cloned());
         repository
     }
 
@@ -175,7 +178,9 @@ impl Repository {
             files.entry(file.unwrap_or_default()).or_default().push(unread);
         }
         for (name, keys) in files {
-            if let Some(development) = Development::of_path(&name, scan) {
+            let local =
+                || Development::of_local_script(&name, scan).filter(|_| code.is_local(&name));
+            if let Some(development) = Development::of_path(&name, scan).or_else(local) {
                 self.development.push(development);
             } else if let Some(file) = Unreadable::of_keys(keys) {
                 self.add_unreadable(&name, file);

@@ -1,5 +1,6 @@
 //! The keys that are not simulated as they are written, and the claims that each can affect.
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
 use seedlog_config_files::{Origin, Scope, may_affect_delivery};
@@ -86,8 +87,8 @@ pub(super) struct CodeDoubt {
     pub doubt: Doubt,
     /// The names of all settings that are unknown for this reason.
     pub keys: Vec<&'static str>,
-    /// The names of the settings whose default is risky.
-    pub risky_defaults: Vec<&'static str>,
+    /// The defaults of the library, by the name of their setting.
+    pub defaults: BTreeMap<&'static str, String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

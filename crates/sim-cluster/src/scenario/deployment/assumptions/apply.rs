@@ -44,7 +44,8 @@ impl Assumed {
 }
 
 impl Assumption {
-    fn is_about(&self, unread: &Unread) -> bool {
+    /// `shown` is the value that the line has for its setting, which no assumption replaces.
+    fn is_about(&self, unread: &Unread, shown: Option<&str>) -> bool {
         let is_known_issue = unread.kind == UnreadKind::KnownIssue;
         let is_for_file = self.place.line.is_none();
         let (setting, value) = match &self.statement {
@@ -56,8 +57,6 @@ impl Assumption {
         if settings.is_empty() {
             return !is_for_file && !is_known_issue && unread.kind != UnreadKind::UnknownValue;
         }
-        // A statement about a whole file does not replace the value that a line has.
-        let shown = unread.shown.filter(|_| is_for_file && setting.name == unread.key);
         settings.contains(setting) && shown.is_none_or(|shown| shown == value)
     }
 
@@ -76,13 +75,11 @@ impl Assumptions {
         &mut self,
         unread: &Unread,
     ) -> Option<Vec<Assumed>> {
-        let all = self.take(unread.place.as_ref()?, |assumption| assumption.is_about(unread));
-        let is_settled = all.iter().any(|assumption| {
-            unread.kind != UnreadKind::TopicInCode
-                || assumption.sets(&unread.key)
-                || assumption.is_no_effect()
-        });
-        is_settled.then(|| values(all))
+        let place = unread.place.as_ref()?;
+        self.load(place);
+        let shown = self.shown_value(unread);
+        let all = self.take(place, |assumption| assumption.is_about(unread, shown.as_deref()));
+        (!all.is_empty()).then(|| values(all))
     }
 
     /// Fills in the settings of a client that its code does not show. Returns whether it exists.

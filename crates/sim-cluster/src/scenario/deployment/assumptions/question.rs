@@ -5,6 +5,7 @@ use seedlog_source_settings::Doubt;
 use super::settings::{MIN_IN_SYNC, REPLICAS, Setting};
 use super::{Assumptions, Statement};
 use crate::scenario::claims::ClaimKind;
+use crate::scenario::deployment::unread::CodeDoubt;
 use crate::scenario::deployment::{Place, Unread, UnreadKind};
 
 /// The lines of a resource that are searched for its number of replicas.
@@ -38,8 +39,7 @@ impl Unread {
 
     /// Returns whether it stands for a whole topic.
     fn is_topic(&self) -> bool {
-        self.kind == UnreadKind::TopicInCode && self.key == REPLICAS
-            || self.kind == UnreadKind::NotSimulated && matches!(&*self.key, "Topic" | "KafkaTopic")
+        self.kind == UnreadKind::NotSimulated && matches!(&*self.key, "Topic" | "KafkaTopic")
     }
 }
 
@@ -95,44 +95,51 @@ impl Assumptions {
         })
     }
 
-    /// Returns the value that a line shows. If alternatives exist, one of them is risky.
+    /// Returns the value that the line of one setting has, outside of the code of a client.
+    pub(super) fn shown_value(&self, unread: &Unread) -> Option<String> {
+        let is_key = unread.kind == UnreadKind::NotSimulated && unread.in_code.is_none();
+        let on_line = || {
+            let setting = Setting::of_key(&unread.key).filter(|_| is_key)?;
+            let line = self.lines_from(unread.place.as_ref()?).first()?;
+            let name = unread.key.rsplit(['.', ':']).next().filter(|name| line.contains(name));
+            literal(line, setting).filter(|_| name.is_some())
+        };
+        unread.shown.map(String::from).or_else(on_line)
+    }
+
+    /// Returns the value that a line shows, or else a default. Of alternatives, one is risky.
     fn likely_value(&self, unread: &Unread, setting: &Setting) -> String {
         let lines = unread.place.as_ref().map(|place| self.lines_from(place)).unwrap_or_default();
         let on_line = || literal(lines.first()?, setting);
-        let shown = match unread.in_code.as_ref().map(|code| code.doubt) {
-            _ if setting.name == unread.key && unread.shown.is_some() => {
-                unread.shown.map(String::from)
-            }
-            Some(Doubt::PossiblyWeak | Doubt::Varies) if setting.name == unread.key => {
+        let value = match &unread.in_code {
+            Some(CodeDoubt { doubt: Doubt::PossiblyWeak | Doubt::Varies, .. })
+                if setting.name == unread.key =>
+            {
                 let is_risky = |value: &String| value != setting.safe_value();
                 on_line().filter(is_risky).or(Some(setting.risky_value().into()))
             }
-            Some(Doubt::Scope) => on_line(),
-            Some(Doubt::External | Doubt::Version) => {
-                let mut risky = unread.in_code.iter().flat_map(|code| &code.risky_defaults);
-                risky.any(|name| *name == setting.name).then(|| setting.risky_value().into())
+            Some(CodeDoubt { doubt: Doubt::Scope, .. }) => on_line(),
+            Some(CodeDoubt { doubt: Doubt::External | Doubt::Version, defaults, .. }) => {
+                defaults.get(setting.name).cloned()
             }
             Some(_) => None,
-            None if unread.kind == UnreadKind::NotSimulated && unread.is_topic() => {
-                let own = lines.iter().take(RESOURCE_LINES).take_while(|line| *line != "---");
-                let mut replicas = own.filter(|line| line.to_lowercase().contains("replica"));
-                let is_in_sync = |line: &str| line.to_lowercase().contains("sync");
-                let line = replicas.find(|line| is_in_sync(line) == (setting.name == MIN_IN_SYNC));
-                line.and_then(|line| literal(line, setting))
-            }
-            None if unread.kind == UnreadKind::NotSimulated => on_line(),
-            None => None,
+            None if unread.is_topic() => in_resource(lines, setting),
+            None => self.shown_value(unread),
         };
-        match shown {
-            Some(value) => value,
-            // Kafka rejects every write if more replicas must be in sync than exist.
-            None if setting.name == MIN_IN_SYNC && self.has_one_replica(unread) => "1".into(),
-            None => setting.safe_value().into(),
-        }
+        value.unwrap_or_else(|| setting.safe_value().into())
     }
+}
 
-    fn has_one_replica(&self, unread: &Unread) -> bool {
-        let replicas = Setting::named(REPLICAS).filter(|_| unread.is_topic());
-        replicas.is_some_and(|replicas| self.likely_value(unread, replicas) == "1")
+/// Returns the replicas or `min.insync.replicas` of the resource that starts at the first line.
+fn in_resource(lines: &[String], setting: &Setting) -> Option<String> {
+    let own = lines.iter().take(RESOURCE_LINES).take_while(|line| *line != "---");
+    let mut replicas = own.filter(|line| line.to_lowercase().contains("replica"));
+    let is_in_sync = |line: &str| line.to_lowercase().contains("sync");
+    match replicas.find(|line| is_in_sync(line) == (setting.name == MIN_IN_SYNC)) {
+        Some(line) => literal(line, setting),
+        None if setting.name == MIN_IN_SYNC => {
+            in_resource(lines, Setting::named(REPLICAS)?).filter(|count| count == "1")
+        }
+        None => None,
     }
 }

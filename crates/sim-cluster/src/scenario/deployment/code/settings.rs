@@ -77,8 +77,8 @@ impl Spellings {
             *other == own && (key.name() == name || client.explanation(**key, doubt).is_none())
         });
         let keys = same.map(|(key, _)| key.name()).collect();
-        let risky_defaults = client.risky_defaults.iter().map(|key| key.name()).collect();
-        Some(CodeDoubt { doubt, keys, risky_defaults })
+        let defaults = client.defaults.iter().map(|(key, value)| (key.name(), value.clone()));
+        Some(CodeDoubt { doubt, keys, defaults: defaults.collect() })
     }
 
     /// Returns whether a setting has to be changed in code.
