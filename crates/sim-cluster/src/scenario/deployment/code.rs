@@ -177,9 +177,12 @@ impl Code {
         }
     }
 
-    /// Returns whether the settings of any client were read from code.
-    pub fn has_clients(&self) -> bool {
-        let mut settings = self.findings.clients.iter().flat_map(|client| client.settings.values());
+    /// Returns whether a client whose settings were read from code may get some files.
+    pub fn may_read(&self, files: &[File]) -> bool {
+        let is_dot_net = files.iter().any(|file| file.content.format == Format::DotNet);
+        let clients = self.findings.clients.iter();
+        let readers = clients.filter(|client| !is_dot_net || client.ecosystem == Ecosystem::DotNet);
+        let mut settings = readers.flat_map(|client| client.settings.values());
         settings.any(|setting| setting.value.text().is_some())
     }
 

@@ -242,7 +242,7 @@ impl Repository {
                 (context.is_some() || first.has_variables())
                     && self.sets_aside(first, scan, context)
             }
-            Ok(client) => modules::has_only_names(client) && code.has_clients(),
+            Ok(client) => modules::has_only_names(client) && code.may_read(&client.files),
         }
     }
 

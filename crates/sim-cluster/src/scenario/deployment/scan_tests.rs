@@ -322,3 +322,17 @@ fn what_may_not_exist_is_not_taken_as_a_fact() {
                 {\"min.insync.replicas\": 1}\n";
     assert!(Directory::new("copy", &[["a.yml", copy]]).scan().clusters.is_empty());
 }
+
+#[test]
+fn dot_net_settings_with_only_names_belong_to_dot_net_code() {
+    let map = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata:\n  \
+               appsettings.json: |\n    {\"Kafka\": {\"BootstrapServers\": \"a\", \"GroupId\": \"a\"}}\n";
+    let dot_net = "using Confluent.Kafka;\n\
+                   var c = new ConsumerConfig { EnableAutoCommit = false };\n\
+                   new ConsumerBuilder<int, int>(c).Build();";
+    let python = "from confluent_kafka import Producer\nProducer({})";
+    for (code, applications) in [(["a/A.cs", dot_net], 1), (["a/a.py", python], 2)] {
+        let directory = Directory::new("names", &[["deploy/a.yml", map], code]);
+        assert_eq!(directory.scan().applications.len(), applications, "{}", code[0]);
+    }
+}

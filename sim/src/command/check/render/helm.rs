@@ -34,11 +34,11 @@ impl Renderer<'_> {
     /// Renders a chart once for each file of values in it.
     pub(super) fn chart(&mut self, root: &Path) {
         let in_directory = |path: &Path, name: &str| path.starts_with(root.join(name));
+        let is_named_values = |path: &Path| {
+            path.strip_prefix(root).is_ok_and(|rest| rest.to_string_lossy().contains("values"))
+        };
         let is_values = |path: &&PathBuf| {
-            path.starts_with(root)
-                && (directory(path) == root
-                    || !root.as_os_str().is_empty()
-                    || path.starts_with("values"))
+            (directory(path) == root || is_named_values(path))
                 && is_yaml(path)
                 && !NOT_VALUES.iter().any(|name| in_directory(path, name))
                 && !text(path).lines().any(|line| line.starts_with("apiVersion:"))
@@ -60,8 +60,7 @@ impl Renderer<'_> {
         }
         // The values of a dependency, such as Bitnami's chart, are read as they are.
         if !text(&definition).contains("dependencies:") && !root.join("charts").is_dir() {
-            let is_only_values = |path: &&PathBuf| path.to_string_lossy().contains("values");
-            sources.extend(values.iter().filter(is_only_values).cloned());
+            sources.extend(values.iter().filter(|path| is_named_values(path)).cloned());
         }
         let chart = argument(root);
         let mut outputs = Vec::new();
