@@ -326,7 +326,8 @@ fn what_may_not_exist_is_not_taken_as_a_fact() {
 #[test]
 fn dot_net_settings_with_only_names_belong_to_dot_net_code() {
     let map = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata:\n  \
-               appsettings.json: |\n    {\"Kafka\": {\"BootstrapServers\": \"a\", \"GroupId\": \"a\"}}\n";
+               appsettings.json: |\n    {\"Kafka\": \
+               {\"BootstrapServers\": \"a\", \"GroupId\": \"a\"}}\n";
     let dot_net = "using Confluent.Kafka;\n\
                    var c = new ConsumerConfig { EnableAutoCommit = false };\n\
                    new ConsumerBuilder<int, int>(c).Build();";
