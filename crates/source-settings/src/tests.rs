@@ -416,6 +416,7 @@ fn a_topic_in_code_is_reported_unless_it_is_safe() {
         ["replicas=1", "a.go", "admin.CreateTopics(ctx, 3, 1, nil, topic)"],
         ["replicas=1", "a.py", "run(['kafka-topics', '--replication-factor', '1'])"],
         ["replicas=1", "Makefile", "rpk topic create ${t#*/} -r 1"],
+        ["", "a.sh", "list | xargs -r rpk topic create"],
         ["replicas=2", "a.ps1", "kafka-topics --replica-assignment 1:2,2:3"],
         ["min.insync.replicas=1", "alter", "kafka-configs --add-config a=b,min.insync.replicas=1"],
         ["replicas=1", "a.sh", "kafka-topics --create \\\n  --replication-factor=1"],

@@ -11,6 +11,8 @@ const REPLICATION_FACTOR: &str = "--replication-factor";
 /// Returns the risks in one line of a command. `command` is the whole of it.
 fn in_line(line: &str, command: &str, place: &Place) -> Vec<TopicRisk> {
     let is_rpk = command.contains("topic create");
+    // Another program, such as xargs, may have the same option before the command of rpk.
+    let line = line.split_once("topic create").map_or(line, |(_, options)| options);
     let words =
         line.split([' ', '\t', '=', ',', '"', '\'', '[', ']']).filter(|word| !word.is_empty());
     let mut risks = Vec::new();
