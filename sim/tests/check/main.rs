@@ -280,7 +280,8 @@ fn causes_and_fixes_use_the_settings_of_librdkafka() {
 
 #[test]
 fn causes_and_fixes_use_the_options_of_sarama() {
-    let expected = ["with Producer.RequiredAcks=WaitForLocal,", "and Net.MaxOpenRequests=1"];
+    let expected =
+        ["with Producer.RequiredAcks=WaitForLocal,", "and Net.MaxOpenRequests=1", "Retry.Max=3000"];
     assert_reports("sarama", "producer.properties", "acks=1", " --client sarama", &expected);
 }
 

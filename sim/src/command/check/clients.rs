@@ -12,6 +12,10 @@ use crate::scenario::{Client, Scenario};
 const IDEMPOTENCE: &str = "producer.enable.idempotence=true";
 const IN_FLIGHT: &str = "max.in.flight.requests.per.connection";
 
+/// Sarama allocates memory for each possible retry of each partition, so a huge limit crashes it.
+/// With its default backoff, this one lasts five minutes.
+const SARAMA_RETRIES: u32 = 3_000;
+
 pub const KAFKAJS_IDEMPOTENCE: &str =
     "let readers deduplicate, because the idempotent producer of KafkaJS can lose records";
 
@@ -91,6 +95,8 @@ impl Clients<'_> {
             if name == "delivery.timeout.ms" {
                 let default = client.producer(false).delivery_timeout.as_millis();
                 *set = format!("producer.{name}={}", default.max(value.parse().ok()?));
+            } else if name == "retries" && client == Client::Sarama {
+                *set = format!("producer.{name}={}", SARAMA_RETRIES.min(value.parse().ok()?));
             }
         }
         Some(fix)
