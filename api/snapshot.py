@@ -4,6 +4,7 @@ A snapshot maps a heading, such as `struct seedlog::Broker`, to the facts about 
 addition removes no fact, except where one fact lists all fields, variants or required items.
 """
 
+import re
 from collections import defaultdict
 
 from exports import Exports
@@ -232,13 +233,25 @@ def declaration(item, name, printer):
             raise UnknownForm(other)
 
 
+def is_listed_at_target(fact: str, name: str, current: dict[str, set[str]]) -> bool:
+    """rustdoc lists `impl Trait<A> for B` under `A` only while both types are in one crate."""
+    found = re.fullmatch(r"impl (.+) for crate(::\S+)", fact)
+    if not found:
+        return False
+    crate = name.split()[1].split("::")[0]
+    targets = (current.get(f"{kind} {crate}{found[2]}", set()) for kind in ("struct", "enum"))
+    return any(IMPLEMENTS + found[1] in facts for facts in targets)
+
+
 def breaks(released, current):
     """Returns a message for each released item that has lost a fact."""
     messages = []
     for name, facts in sorted(released.items()):
         if name not in current:
             messages.append(f"{name} is no longer exported")
-        elif lost := facts - current[name]:
+            continue
+        missing = facts - current[name]
+        if lost := {fact for fact in missing if not is_listed_at_target(fact, name, current)}:
             lines = [f"{name} has changed"]
             lines += [f"  - {fact}" for fact in sorted(lost)]
             lines += [f"  + {fact}" for fact in sorted(current[name] - facts)]

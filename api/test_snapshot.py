@@ -112,6 +112,13 @@ class SnapshotTest(unittest.TestCase):
         self.assertEqual(modules, set(BREAKS) - {"unnamed_type"} | {"_"})
         self.assertEqual(sum("outer::_::" in message for message in messages), 1)
 
+    def test_an_implementation_may_be_listed_only_at_its_target(self) -> None:
+        released = {"enum a::Moved": {"impl From<crate::Moved> for crate::Target"}}
+        current = {"enum a::Moved": set(), "struct a::Target": {"implements From<crate::Moved>"}}
+        self.assertEqual(snapshot.breaks(released, current), [])
+        current["struct a::Target"].clear()
+        self.assertEqual(len(snapshot.breaks(released, current)), 1)
+
     def test_the_text_has_every_fact(self):
         texts = snapshot.to_texts(self.released).values()
         self.assertEqual(snapshot.from_texts(texts), self.released)
