@@ -209,6 +209,11 @@ fn overlays_and_charts_are_rendered() {
         assert_eq!(check(&folder, "")["verdict"], verdict, "{name}");
     }
     let elsewhere = ["envs/prod/values.yaml", "kafka: {acks: 1}"];
+    let parent = repository("parent", &[]);
+    for [name, text] in files.into_iter().chain([elsewhere]) {
+        write(&parent, &format!("src/shop/{name}"), text);
+    }
+    assert_ne!(sim(&parent, "check src/shop --seeds 1 --claim lost=0").0, 0);
     assert_ne!(
         check(&repository("helm", &[&files[..], &[elsewhere]].concat()), "")["verdict"],
         "held"

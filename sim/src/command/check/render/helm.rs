@@ -93,7 +93,7 @@ impl Renderer<'_> {
         let mut others = self.paths.iter().filter(|path| {
             (is_yaml(path) || path.extension().is_some_and(|end| end == "tf" || end == "sh"))
                 && !own.contains(path)
-                && !path.iter().any(|part| part == "src" || part == "templates")
+                && !self.is_in_directory(path, &["src", "templates"])
                 && !self.is_for_development(path)
         });
         others.any(|path| {

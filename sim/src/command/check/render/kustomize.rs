@@ -127,8 +127,7 @@ impl Renderer<'_> {
             let own = canonical(file);
             let uses_it =
                 |other: &&Overlay| !std::ptr::eq(*other, overlay) && other.files.contains(&own);
-            let is_base = BASES.iter().any(|name| file.iter().any(|part| part == *name))
-                && deployed.iter().any(uses_it);
+            let is_base = self.is_in_directory(file, &BASES) && deployed.iter().any(uses_it);
             if is_base || self.is_for_development(file) {
                 continue;
             }

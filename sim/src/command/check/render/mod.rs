@@ -132,6 +132,13 @@ impl Renderer<'_> {
         Development::of_path(&path.to_string_lossy(), self.scan).is_some()
     }
 
+    /// Returns whether a path has one of some directories, below the one that the user named.
+    fn is_in_directory(&self, path: &Path, names: &[&str]) -> bool {
+        let roots = self.scan.roots.iter().map(|root| root.strip_prefix(".").unwrap_or(root));
+        let mut below = roots.filter_map(|root| path.strip_prefix(root).ok());
+        below.next().unwrap_or(path).iter().any(|part| names.iter().any(|name| part == *name))
+    }
+
     /// Runs a command, and returns its output and the command in words.
     fn run(&self, words: &[&OsStr]) -> Option<Output> {
         let command = Vec::from_iter(words.iter().map(|word| word.to_string_lossy())).join(" ");
