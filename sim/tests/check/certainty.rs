@@ -74,6 +74,15 @@ fn a_setting_in_code_is_settled_by_an_option() {
 }
 
 #[test]
+fn a_junit_case_lists_the_assumptions_on_which_it_holds() {
+    let folder = repository("junit", &[RDKAFKA, ["a.js", UNTRACED]]);
+    let report = check(&folder, " --assume a.js:2:acks=all --junit r.xml");
+    assert_eq!(report["verdict"], "held");
+    let junit = std::fs::read_to_string(folder.join("r.xml")).unwrap();
+    assert!(junit.contains("<system-out>assumed: a.js:2:acks=all</system-out>"), "{junit}");
+}
+
+#[test]
 fn a_comment_applies_only_to_its_own_line() {
     for (before, after, verdict) in [
         ("// seedlog: assume acks=all\r\n// Why.\r\n", "", "held"),

@@ -145,7 +145,7 @@ pub fn collect(outcome: &Outcome<'_>) -> Vec<Finding> {
         for analysis in &summary.analyses {
             all.extend(of_risks(summary, analysis));
             all.extend(of_doubts(outcome, summary, analysis));
-            all.extend(analysis.deployment.known_issues().into_iter().filter_map(of_known_issue));
+            all.extend(analysis.deployment.known_issues().into_iter().map(of_known_issue));
         }
     }
     all.extend(outcome.unreadable().flat_map(|file| of_unreadable(outcome, file)));
@@ -454,12 +454,12 @@ fn of_unreadable(outcome: &Outcome<'_>, file: &Unreadable<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
-fn of_known_issue(Exposure { issue, place, workaround, .. }: Exposure) -> Option<Finding> {
+fn of_known_issue(Exposure { issue, place, workaround, .. }: Exposure) -> Finding {
     let id = match issue == KnownIssue::LibrdkafkaFirstBatch {
         true => "librdkafka-first-batch",
         false => "kafkajs-leader-move",
     };
-    let rule = rules::find(id)?;
+    let rule = rules::find(id).expect("each known issue has a rule");
     let mut finding = Finding::new(Level::Warning, id, rule.summary.into(), place);
     finding.is_known_issue = true;
     finding.rank = rank(ClaimKind::Lost);
@@ -467,7 +467,7 @@ fn of_known_issue(Exposure { issue, place, workaround, .. }: Exposure) -> Option
         finding.advice.push(("fix", rule.fix.trim_end_matches('.').to_lowercase()));
     }
     finding.occurrences[0].changes.extend(workaround);
-    Some(finding)
+    finding
 }
 
 /// Returns the options that matched nothing, and the comments that cannot be read.

@@ -11,7 +11,7 @@ use super::verdict::Summary;
 use crate::command::output::{Case, Suite};
 use crate::run::Verdict;
 use crate::scenario::claims::ClaimKind;
-use crate::scenario::deployment::{Change, Source};
+use crate::scenario::deployment::{Assumptions, Change, Source};
 
 pub fn suites(summary: &Summary<'_>) -> Vec<Suite> {
     summary.analyses.iter().map(|analysis| suite(summary, analysis)).collect()
@@ -40,6 +40,16 @@ fn suite(summary: &Summary<'_>, analysis: &Analysis) -> Suite {
     }
     let part = analysis.deployment.part().map(|part| format!(" ({part})"));
     Suite { name: analysis.topics[0].clone() + &part.unwrap_or_default(), cases }
+}
+
+/// Lists what the user assumed in every case, because a CI system shows each case alone.
+pub fn add_assumptions(suites: &mut [Suite], assumptions: &Assumptions) {
+    for case in suites.iter_mut().flat_map(|suite| &mut suite.cases) {
+        for assumption in assumptions.used() {
+            let separator = if case.detail.is_empty() { "" } else { "\n" };
+            case.detail += &format!("{separator}assumed: {assumption}");
+        }
+    }
 }
 
 pub fn json(summary: &Summary<'_>) -> Value {

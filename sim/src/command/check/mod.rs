@@ -129,6 +129,7 @@ fn write(outcome: &Outcome<'_>, overview: Option<&Overview<'_>>) -> Result<u8, C
     if args.junit.is_some() {
         report.suites =
             overview.map_or_else(|| formats::suites(outcome.summaries[0]), Overview::suites);
+        formats::add_assumptions(&mut report.suites, &outcome.assumptions);
     }
     if args.html.is_some() {
         let blocks = Report { outcome, findings, is_full: true }.blocks(match overview {
