@@ -9,7 +9,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -41,6 +41,8 @@ class Library:
     # For each line of advice, the text to find and its replacement.
     edits: dict[str, list[str]]
     can_prevent_duplicates: bool = True
+    # After these faults, the library reports a failed send, and the program repeats its inputs.
+    failing_sends: list[str] = field(default_factory=list)
 
 
 def sim(directory: Path, *arguments: str) -> dict[str, Any]:
@@ -88,7 +90,7 @@ def expect(library: Library, directory: Path, claim: str, fault: str, verdict: s
         f'request = "Produce"\ntopic = "invoices"\n{FAULTS[fault]}\n'
     )
     report = sim(directory.parent, "test", "--replay", "replay.toml", "--reruns", "2")
-    print(f"  {fault}: {report['verdict']}", flush=True)
+    print(f"  {fault}, {claim}: {report['verdict']}", flush=True)
     if report["verdict"] != verdict:
         raise AdviceError(f"expected {verdict}:\n{report['text']}")
 
@@ -110,7 +112,8 @@ def test(library: Library, scratch: Path) -> None:
         follow_advice(library, directory, claim)
         build(library, directory)
         for fault in FAULTS:
-            expect(library, directory, claim, fault, "held")
+            tested = CLAIMS[0] if fault in library.failing_sends else claim
+            expect(library, directory, tested, fault, "held")
 
 
 def main() -> int:
