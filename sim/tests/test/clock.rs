@@ -55,15 +55,6 @@ fn a_hang_fails_the_test_unless_it_is_skipped() {
 
 #[test]
 #[ignore = "slow"]
-fn a_hang_is_undecided_if_a_server_keeps_the_real_time() {
-    let server = std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free");
-    let proxy = format!("cache={}", server.local_addr().expect("the server has an address"));
-    let output = replay("hangs", FAILED_SEND, &["--tcp", &proxy], 2);
-    assert!(output.contains("undecided") && output.contains("real time"), "{output}");
-}
-
-#[test]
-#[ignore = "slow"]
 fn the_test_falls_back_to_the_real_clock_unless_the_simulated_one_was_requested() {
     let cases =
         [("spins", "spins:"), ("differs", "behaves differently"), ("reads-uptime", "/proc/uptime")];

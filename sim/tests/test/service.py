@@ -1,5 +1,6 @@
 """Copies orders to invoices. The argument chooses a bug, or a way to depend on time."""
 
+import ctypes
 import os
 import sys
 import threading
@@ -9,6 +10,9 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 from confluent_kafka import Consumer, Producer
+
+PR_GET_TSC = 25
+PR_TSC_SIGSEGV = 2
 
 mode = sys.argv[1]
 servers = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
@@ -42,7 +46,14 @@ def on_delivery(error, message):
     os._exit(1)
 
 
-is_traced = "TracerPid:\t0" not in Path("/proc/self/status").read_text()
+def has_simulated_clock():
+    """Only the simulated clock traps the processor's counter."""
+    counter_mode = ctypes.c_int()
+    ctypes.CDLL(None).prctl(PR_GET_TSC, ctypes.byref(counter_mode))
+    return counter_mode.value == PR_TSC_SIGSEGV
+
+
+copies = 2 if mode == "differs" and has_simulated_clock() else 1
 if "PORT" in os.environ:
     health = HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Health)
     threading.Thread(target=health.serve_forever, daemon=True).start()
@@ -50,7 +61,7 @@ consumer.subscribe(["orders"])
 while True:
     orders = consumer.consume(100, timeout=0 if mode == "spins" else 0.2)
     for order in orders:
-        for _ in range(2 if mode == "differs" and is_traced else 1):
+        for _ in range(copies):
             producer.produce("invoices", order.value(), order.key(), on_delivery=on_delivery)
     if orders:
         producer.flush()
