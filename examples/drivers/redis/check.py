@@ -7,7 +7,10 @@ import redis
 client = redis.Redis.from_url(os.environ["REDIS_URL"])
 client.set("item", "single")
 assert client.get("item") == b"single"
-client.pipeline().rpush("items", "first").rpush("items", "second").execute()
+pipeline = client.pipeline()
+pipeline.rpush("items", "first")
+pipeline.rpush("items", "second")
+pipeline.execute()
 try:
     client.rpush("items", "rejected")
 except redis.ReadOnlyError as error:
