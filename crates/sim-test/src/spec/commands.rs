@@ -295,6 +295,15 @@ impl Test {
         if self.spec.allow_remote || self.kafka.as_ref().is_some_and(|kafka| kafka.allows_remote) {
             options.push_str(" --allow-remote");
         }
+        if self.has_other_command {
+            let command = &self.spec.command;
+            let syntax = Syntax::of_command(command, &self.application_directory);
+            let scanner = Scanner::new(placeholders(&self.spec, &self.options));
+            options.push_str(" --");
+            for word in scanner.hide(command, syntax) {
+                let _ = write!(options, " {}", shell_word(&printable(&self.redact(&word))));
+            }
+        }
         options
     }
 

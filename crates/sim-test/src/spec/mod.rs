@@ -136,6 +136,8 @@ pub struct Test {
     /// The part of the plan to run.
     pub shard: Shard,
     pub(crate) has_file: bool,
+    /// Whether the command line has replaced the command of a replay file.
+    has_other_command: bool,
     /// The scenario without `[test]`, as it is written.
     scenario: String,
     pub setup: Setup,
@@ -460,6 +462,7 @@ impl Test {
             application_directory,
             dumps_threads: false,
             has_file: path.is_some(),
+            has_other_command: runs_here,
             kafka: None,
             tls: seedlog_logins::Tls::default(),
             repeats_loss: false,

@@ -210,6 +210,22 @@ fn consent_to_remote_servers_is_shown_but_not_saved() {
 }
 
 #[test]
+fn a_rerun_has_the_command_that_replaced_that_of_the_replay_file() {
+    let rerun = |text: &str, command: &[&str]| {
+        let command = command.iter().map(ToString::to_string).collect();
+        read(text, Spec { command, ..spec() }).unwrap().rerun_options()
+    };
+    let test_file = "# A.\n[test]\ncommand = 'buggy'\n";
+    let replay_file = format!("{test_file}fault = []\n");
+    assert_eq!(rerun(&replay_file, &["python", "fixed.py"]), " -- python fixed.py");
+    assert_eq!(rerun(&replay_file, &["cd a && ./fixed"]), " -- 'cd a && ./fixed'");
+    assert!(!rerun(&replay_file, &["fixed", "--password=made-up"]).contains("made-up"));
+    assert_eq!(rerun(&replay_file, &[]), "");
+    // A search writes a new replay file, which has the command.
+    assert_eq!(rerun(test_file, &["fixed"]), "");
+}
+
+#[test]
 fn a_replay_file_keeps_placeholders_and_has_no_copy_of_a_secret() {
     let value = r#"{"token":"t-{token}","key":"a","user":{"password":"made-up-1"}}"#;
     let spec = Spec {
