@@ -356,6 +356,13 @@ fn parse(setup: &Setup, overrides: &[String]) -> Result<Text, SpecError> {
     Ok(Text::parse_scenario(&setup.file, &setup.text, overrides)?)
 }
 
+fn check_jobs(spec: &Spec) -> Result<(), SpecError> {
+    if spec.jobs.is_some_and(|jobs| !(1..=64).contains(&jobs)) {
+        return Err(SpecError::Jobs);
+    }
+    Ok(())
+}
+
 /// Adds the default settings of a test that neither the scenario nor `--set` has.
 fn add_defaults(setup: &mut Setup, is_replicated: bool) -> Result<(), SpecError> {
     let given = server_settings(&parse(setup, &setup.overrides)?);
@@ -430,9 +437,7 @@ impl Test {
         let own_cluster = setup.text.clone();
         let transport = steps::transport(&spec, &options.step)?;
         let Topics { inputs, outputs, preloads } = add_topics(&mut setup, &spec, &options)?;
-        if spec.jobs.is_some_and(|jobs| !(1..=64).contains(&jobs)) {
-            return Err(SpecError::Jobs);
-        }
+        check_jobs(&spec)?;
         let cluster = setup.scenario().map_err(SpecError::Cluster)?;
         let is_replicated = cluster.cluster.brokers >= 3;
         add_defaults(&mut setup, is_replicated)?;
