@@ -99,15 +99,15 @@ impl Overlay {
     }
 }
 
-/// Returns whether the output has all settings of a file. That of a generated Secret does not.
-fn is_in_output(path: &Path) -> bool {
-    let content = text(path);
-    is_yaml(path)
-        && (content.contains("kind:") || content.contains("op:"))
-        && !path.iter().any(|part| part == "src")
-}
-
 impl Renderer<'_> {
+    /// Returns whether the output has all settings of a file. That of a generated Secret does not.
+    fn is_in_output(&self, path: &Path) -> bool {
+        let content = text(path);
+        is_yaml(path)
+            && (content.contains("kind:") || content.contains("op:"))
+            && !self.is_in_directory(path, &["src"])
+    }
+
     pub(super) fn overlays(&mut self, files: &[PathBuf]) {
         let overlays = Vec::from_iter(files.iter().map(|file| Overlay::read(file)));
         let deployed =
@@ -150,7 +150,8 @@ impl Renderer<'_> {
             replaced.contains(&path) && !kept.contains(&path)
         };
         if !replaced.is_empty() {
-            self.paths.retain(|path| !is_replaced(path) || !is_in_output(path));
+            let is_needed = |path: &&PathBuf| !is_replaced(path) || !self.is_in_output(path);
+            *self.paths = self.paths.iter().filter(is_needed).cloned().collect();
         }
         doubts.retain(|place| !is_replaced(place.file.as_ref()));
         self.scan.overlays.extend(doubts);
