@@ -234,28 +234,35 @@ impl Test {
         }
     }
 
+    /// Returns the words of a command without the secrets that its syntax shows.
+    fn hide(&self, words: &[String], syntax: Syntax) -> Vec<String> {
+        Scanner::new(placeholders(&self.spec, &self.options)).hide(words, syntax)
+    }
+
+    /// Returns text for a terminal, without the secrets of the test.
+    fn printable(&self, text: &str) -> String {
+        printable(&self.redact(text))
+    }
+
     /// Returns one printable line for each command, such as `reset: rm -f shop.db`.
     #[must_use]
     pub fn commands(&self) -> Vec<String> {
-        let scanner = Scanner::new(placeholders(&self.spec, &self.options));
         let mut lines = Vec::new();
         for command in
             commands(&mut self.spec.clone(), &mut self.options.clone(), &self.application_directory)
         {
-            let mut words = scanner.hide(command.words, command.syntax);
+            let mut words = self.hide(command.words, command.syntax);
             if command.syntax == Syntax::Record {
                 continue;
             } else if command.syntax == Syntax::Arguments {
                 words = words.iter().map(|word| shell::quoted(word, Quote::None)).collect();
             }
-            let text = printable(&self.redact(&words.join(" ")));
+            let text = self.printable(&words.join(" "));
             lines.push(format!("{}: {text}", command.label));
         }
         for (number, step) in (1..).zip(&self.options.step) {
             lines.extend(
-                step.sql
-                    .iter()
-                    .map(|sql| format!("sql of step {number}: {}", printable(&self.redact(sql)))),
+                step.sql.iter().map(|sql| format!("sql of step {number}: {}", self.printable(sql))),
             );
         }
         lines
@@ -298,10 +305,9 @@ impl Test {
         if self.has_other_command {
             let command = &self.spec.command;
             let syntax = Syntax::of_command(command, &self.application_directory);
-            let scanner = Scanner::new(placeholders(&self.spec, &self.options));
             options.push_str(" --");
-            for word in scanner.hide(command, syntax) {
-                let _ = write!(options, " {}", shell_word(&printable(&self.redact(&word))));
+            for word in self.hide(command, syntax) {
+                let _ = write!(options, " {}", shell_word(&self.printable(&word)));
             }
         }
         options

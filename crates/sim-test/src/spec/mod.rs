@@ -394,8 +394,7 @@ impl Test {
         mut spec: Spec,
         mut options: SearchOptions,
     ) -> Result<Test, SpecError> {
-        let mut setup =
-            Setup { text: "# The application keeps its claims.\n".into(), ..Setup::default() };
+        let mut setup = Setup { text: "# A test of an application.\n".into(), ..Setup::default() };
         let mut runs_here = false;
         let mut changed = None;
         let mut scenario = setup.text.clone();
