@@ -222,9 +222,9 @@ fn overlays_and_charts_are_rendered() {
     for [name, text] in files.into_iter().chain([elsewhere]) {
         write(&parent, &format!("src/shop/{name}"), text);
     }
-    assert_eq!(sim(&parent, "check src/shop --seeds 1 --claim lost=0").0, 3);
+    assert_eq!(sim(&parent, "check src/shop --seeds 1 --claim lost=0").0, 1);
     let folder = repository("helm", &[&files[..], &[elsewhere]].concat());
-    assert_eq!(check(&folder, "")["verdict"], "undecided");
+    assert_eq!(check(&folder, "")["verdict"], "violated");
 }
 
 #[test]
