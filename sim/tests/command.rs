@@ -29,6 +29,15 @@ fn the_exit_code_is_the_verdict() {
 }
 
 #[test]
+fn the_suggested_script_does_not_replace_the_scenario() {
+    let scenario = include_str!("../../scenarios/repros/truncate-to-hw.toml");
+    for (name, script) in [("repro.toml", "shrunk.toml"), ("shrunk.toml", "repro.toml")] {
+        let (_, output) = sim("run", &[&file(name, scenario)], &[]);
+        assert!(output.contains(&format!(" --script {script}\n")), "{output}");
+    }
+}
+
+#[test]
 fn merged_shards_equal_the_sweep_and_missing_runs_fail() {
     let sweep = "sweep tests/released/few/few.toml --seeds 0..5 --json --fresh";
     let part = |commit: &str, index: &str| {

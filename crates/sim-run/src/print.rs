@@ -168,9 +168,11 @@ fn commands(report: &Report) -> String {
             true => String::new(),
             false => format!(" --from {}", finding.event.saturating_sub(TRACE_CONTEXT)),
         };
+        // The script must not replace the scenario.
+        let script = if run.contains("repro.toml") { "shrunk.toml" } else { "repro.toml" };
         format!(
             "To investigate:\nsim explain {run} --html why.html\n\
-             sim shrink {run} --script repro.toml\nsim trace {run}{from}\n\n"
+             sim shrink {run} --script {script}\nsim trace {run}{from}\n\n"
         )
     });
     format!("\n{}To reproduce:\n{}\n", next.unwrap_or_default(), report.repro)
