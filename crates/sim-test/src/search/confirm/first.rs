@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use super::{Attempt, Doubtful, Suspect};
 use crate::baseline::Baseline;
-use crate::diagnosis::Cause;
+use crate::diagnosis::{Cause, container_fact};
 use crate::fault::describe_all;
 use crate::search::{Search, lock};
 
@@ -50,7 +50,10 @@ impl Search<'_> {
             "reproduced: in another trial, {} after {faults}",
             diagnosis.summary
         ));
-        if diagnosis.cause == suspect.diagnosis.cause && diagnosis.cause != Cause::Unknown {
+        let is_suggested = |cause: &Cause| container_fact(*cause, &failure.example.trial).is_some();
+        if Cause::OF_CONTAINERS.iter().any(is_suggested) {
+            (self.console.line)("the container may be the cause, which only more reruns can show");
+        } else if diagnosis.cause == suspect.diagnosis.cause && diagnosis.cause != Cause::Unknown {
             (self.console.line)(&format!("cause in both trials: {}", diagnosis.explanation));
         }
         (self.console.line)("reducing it and counting reruns; for the report now, press Ctrl-C");
