@@ -245,6 +245,22 @@ fn a_rendered_overlay_hides_no_file() {
         [producer.properties]}]";
     let files = [["kustomization.yaml", generator], ["producer.properties", "acks=1"]];
     assert_eq!(check(&repository("secret", &files), "")["verdict"], "violated");
+    let generator = generator.replace("producer.properties", "application.yml");
+    for other_key in ["kind: retail", "shop: a"] {
+        let settings = format!("{other_key}\nspring.kafka.producer.acks: 1");
+        let files = [["kustomization.yaml", &generator], ["application.yml", &settings]];
+        assert_eq!(check(&repository("secret", &files), "")["verdict"], "violated", "{other_key}");
+    }
+    let parent = repository("below-src", &[]);
+    for [name, text] in [
+        ["base/kafka.yaml", &unsafe_topic],
+        ["base/kustomization.yaml", "resources: [kafka.yaml]"],
+        ["prod/kafka.yaml", CLUSTER],
+        ["prod/kustomization.yaml", "resources: [../base]\npatches: [{path: kafka.yaml}]"],
+    ] {
+        write(&parent, &format!("src/shop/{name}"), text);
+    }
+    assert_eq!(sim(&parent, "check src/shop --seeds 1 --claim lost=0").0, 0);
 }
 
 #[test]

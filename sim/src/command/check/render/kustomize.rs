@@ -19,6 +19,10 @@ const CHANGES: [&str; 7] = [
     "components",
     "helmCharts",
 ];
+/// The starts of the keys whose files the output replaces. A generator's file is not one of them,
+/// because a Secret hides its settings.
+const APPLIED: [&str; 6] =
+    ["resources", "bases", "components", "patches", "replacements", "transformers"];
 /// The directories of the kustomizations that are deployed only through an overlay.
 const BASES: [&str; 5] = ["base", "bases", "common", "component", "components"];
 
@@ -31,6 +35,8 @@ fn canonical(path: &Path) -> PathBuf {
 struct Overlay {
     /// The canonical paths of the files, including those of other overlays.
     files: BTreeSet<PathBuf>,
+    /// Those of the files whose settings are all in the output.
+    applied: BTreeSet<PathBuf>,
     /// The text of its own changes, and of the files that they name.
     changes: String,
     /// The line of the first change.
@@ -52,6 +58,7 @@ impl Overlay {
         {
             return;
         }
+        self.applied.insert(file.into());
         let mut key = "";
         let content = text(file);
         for (number, line) in (1..).zip(content.lines()) {
@@ -64,7 +71,11 @@ impl Overlay {
             for word in words.filter(|word| !["", "-"].contains(word) && !word.ends_with(':')) {
                 let path = directory(file).join(word);
                 let inner = KUSTOMIZATIONS.iter().map(|name| path.join(name));
-                match inner.chain([path.clone()]).find(|path| path.is_file()) {
+                let found = inner.chain([path.clone()]).find(|path| path.is_file());
+                if APPLIED.iter().any(|start| key.starts_with(start)) {
+                    self.applied.extend(found.as_deref().map(canonical));
+                }
+                match found {
                     Some(path) if is_change => {
                         self.changes += &text(&path);
                         self.add(&canonical(&path), true);
@@ -99,15 +110,12 @@ impl Overlay {
     }
 }
 
-impl Renderer<'_> {
-    /// Returns whether the output has all settings of a file. That of a generated Secret does not.
-    fn is_in_output(&self, path: &Path) -> bool {
-        let content = text(path);
-        is_yaml(path)
-            && (content.contains("kind:") || content.contains("op:"))
-            && !self.is_in_directory(path, &["src"])
-    }
+fn is_manifest_or_patch(path: &Path) -> bool {
+    let content = text(path);
+    is_yaml(path) && (content.contains("kind:") || content.contains("op:"))
+}
 
+impl Renderer<'_> {
     pub(super) fn overlays(&mut self, files: &[PathBuf]) {
         let overlays = Vec::from_iter(files.iter().map(|file| Overlay::read(file)));
         let deployed =
@@ -140,7 +148,7 @@ impl Renderer<'_> {
             match built.flatten() {
                 Some(output) => {
                     self.add(file, output);
-                    replaced.extend(&overlay.files);
+                    replaced.extend(&overlay.applied);
                 }
                 None => kept.extend(&overlay.files),
             }
@@ -150,8 +158,7 @@ impl Renderer<'_> {
             replaced.contains(&path) && !kept.contains(&path)
         };
         if !replaced.is_empty() {
-            let is_needed = |path: &&PathBuf| !is_replaced(path) || !self.is_in_output(path);
-            *self.paths = self.paths.iter().filter(is_needed).cloned().collect();
+            self.paths.retain(|path| !is_replaced(path) || !is_manifest_or_patch(path));
         }
         doubts.retain(|place| !is_replaced(place.file.as_ref()));
         self.scan.overlays.extend(doubts);
