@@ -282,6 +282,7 @@ pub fn round_of(trial: &Finished, judgment: &Judgment, violation: Violation) -> 
         }
         Violation::Claim(kind) => judgment.of(kind).map(|problem| problem.at).min(),
         Violation::Check => None,
+        Violation::Copies => None,
         Violation::Invariant(_) => bad_rows(&trial.history, trial.settled).map(|rows| rows.at),
     };
     round_at(&trial.rounds, at.unwrap_or(Instant::FAR))

@@ -84,6 +84,7 @@ impl Cause {
                 _,
             ) => Culprit::ApplicationOrClient,
             (Acks | RetryWithoutIdempotence | ResetAfterExpiry | AbortedInputProcessed, _)
+            | (UnstableGroupId, _)
             | (Reprocessing | Zombie | StateUpdatedTwice, Streams | Quix)
             | (RetriesExhausted, Spring) => Culprit::Settings,
             _ => Culprit::Application,

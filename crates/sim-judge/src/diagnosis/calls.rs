@@ -7,6 +7,7 @@ use super::race::Race;
 use super::timeline::{Fact, FactKind};
 use crate::call::{Access, Call, CallError, Protocol, Replication};
 use crate::history::{History, describe_duration, names_only_entity};
+use crate::instance::Instance;
 use crate::tokens::token;
 
 fn fact(call: &Call, text: &str) -> Fact {
@@ -227,8 +228,10 @@ pub fn of(history: &History, input: Option<usize>) -> Vec<Fact> {
 
 /// Gives each statement and each commit its own line, because several handlers may interleave.
 pub fn of_entity(calls: &[&Call]) -> Vec<Fact> {
-    let mut facts = Vec::new();
+    let mut facts: Vec<Fact> = Vec::new();
     let mut ended = BTreeSet::new();
+    // The lines of the instances that wait for a lock, each since its first refused write.
+    let mut waiting: BTreeMap<&Instance, Vec<usize>> = BTreeMap::new();
     for (index, call) in calls.iter().enumerate() {
         let subject = match call.inputs[..] {
             [input] if !names_only_entity(&call.sent, input) => {
@@ -255,7 +258,19 @@ pub fn of_entity(calls: &[&Call]) -> Vec<Fact> {
             text += "; it took effect";
         }
         // A statement may wait for a lock, and then takes effect at the time of its response.
-        facts.push(Fact { at: call.executed.unwrap_or(call.at), ..fact(call, &text) });
+        let line = Fact { at: call.executed.unwrap_or(call.at), ..fact(call, &text) };
+        if call.is_change() {
+            waiting.remove(&call.by);
+        } else if !call.is_read() || waiting.contains_key(&call.by) {
+            let lines = waiting.entry(&call.by).or_default();
+            if let Some(&first) = lines.iter().find(|first| facts[**first].text == line.text) {
+                facts[first].times += 1;
+                facts[first].span = line.at.since(facts[first].at);
+                continue;
+            }
+            lines.push(facts.len());
+        }
+        facts.push(line);
     }
     facts
 }

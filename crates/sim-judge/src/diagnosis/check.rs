@@ -37,6 +37,9 @@ impl Evidence<'_> {
         let Some((first, second)) = history.inputs.iter().find_map(redelivery) else {
             return self.explain_unfinished_work();
         };
+        if let found @ Some(_) = super::groups::of_any_input(history) {
+            return found;
+        }
         // The check passed while an instance was paused, and failed once it had continued.
         for fetch in [first, second] {
             if let Some(resumed) = self.resumed(&fetch.by)

@@ -602,6 +602,9 @@ impl<'a> Evidence<'a> {
                 .filter(|each| *each > 0 && each * normal.inputs.len() == count(normal))?;
             let destination = Destination::Table(operation.object.clone());
             match count(history).cmp(&(each * history.inputs.len())) {
+                Ordering::Greater if let found @ Some(_) = super::groups::of_any_input(history) => {
+                    found
+                }
                 Ordering::Greater => {
                     let general =
                         Explanation { store: operation.product(), ..self.explain_extra_write()? };

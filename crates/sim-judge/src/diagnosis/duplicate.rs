@@ -5,6 +5,7 @@ use std::time::Duration;
 use seedlog::message::Api;
 use seedlog::time::Instant;
 
+use super::groups::different_groups;
 use super::step::is_poll;
 use super::{Cause, Evidence, Explanation, explained};
 use crate::call::Access;
@@ -90,6 +91,15 @@ impl<'a> Evidence<'a> {
             .retain(|batch| batch.to.topic == *topic && history.logged(batch) == Logged::Readable);
         // The broker writes the retry of an idempotent producer only once.
         written.dedup_by(|retry, first| first.sequence.is_some() && retry.id == first.id);
+        // The batches of instances in different groups do not repeat each other.
+        let repeater = written
+            .iter()
+            .map(|batch| &batch.by)
+            .find(|by| written.iter().filter(|batch| batch.by == **by).count() > 1);
+        if let Some(by) = repeater {
+            let origin = &history.inputs[input].partition.topic;
+            written.retain(|batch| different_groups(history, [by, &batch.by], origin).is_none());
+        }
         let [first, .., last] = written[..] else { return None };
         // A relay gets its input from a table, so without this order it would count as a resend.
         let cause = if self.is_relayed_again(input, first, last) {

@@ -22,17 +22,17 @@ const COUNT: &str = "a query with count() or sum() and without GROUP BY always r
 const FAILED_STEP: &str = "a step has failed, and was not repeated; if your clients repeat it, \
     set retry = true in that step";
 
-fn destination_of(call: &Call) -> Destination {
+pub(super) fn destination_of(call: &Call) -> Destination {
     match call.operation.protocol {
         Protocol::Store => Destination::Table(call.operation.object.clone()),
         Protocol::Http | Protocol::Tcp => Destination::Route(call.operation.clone()),
     }
 }
 
-struct Failure<'a> {
-    invariant: &'a Invariant,
-    rows: &'a BadRows,
-    entity: Entity<'a>,
+pub(super) struct Failure<'a> {
+    pub invariant: &'a Invariant,
+    pub rows: &'a BadRows,
+    pub entity: Entity<'a>,
 }
 
 impl<'a> Failure<'a> {
@@ -125,7 +125,10 @@ impl<'a> Failure<'a> {
         let race = entity.race(|write| {
             write.committed == last || (is_at_rest && invariant.guards(&destination_of(write)))
         });
-        race.or_else(|| entity.overtaking()).or_else(|| {
+        if let found @ Some(_) = super::groups::of_invariant(entity.history, self) {
+            return found;
+        }
+        entity.with_expired_lock(race, rows.at).or_else(|| entity.overtaking()).or_else(|| {
             let late = entity.inputs.iter().find_map(|input| late_commit(entity.history, *input));
             entity.event_before_commit().or(late).filter(|_| is_at_rest)
         })

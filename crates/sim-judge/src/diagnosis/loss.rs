@@ -7,12 +7,13 @@ use seedlog::error::ErrorCode;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
+use super::groups::different_groups;
 use super::step::Step;
 use super::{Cause, Detail, Evidence, Explanation, explained, explained_with};
 use crate::call::Protocol;
 use crate::claim::Kind;
 use crate::fault::{Action, Target};
-use crate::history::{Batch, Commit, Destination, EventKind, Fetch, Logged};
+use crate::history::{Batch, Commit, Destination, EventKind, Fetch, Logged, Record};
 use crate::instance::Instance;
 use crate::verdict::{Problem, missing, wrongly_rejected_by};
 
@@ -50,6 +51,16 @@ impl<'a> Evidence<'a> {
             })
     }
 
+    /// Returns the commits past a record, without those of a group that has only replaced the group
+    /// of an earlier one.
+    fn deciding_commits(&self, record: &Record) -> Vec<&'a Commit> {
+        let mut commits = self.history.commits_past(record);
+        commits.dedup_by(|later, first| {
+            different_groups(self.history, [&first.by, &later.by], &first.of.topic).is_some()
+        });
+        commits
+    }
+
     /// Returns the commit with which a step passed an input.
     pub(super) fn commit_at(&self, input: usize, step: Option<Step<'a>>) -> Option<&'a Commit> {
         if step.is_some_and(|step| step.is_relay()) {
@@ -61,7 +72,7 @@ impl<'a> Evidence<'a> {
             records.filter(|record| topic.is_none_or(|topic| *topic == record.partition.topic));
         // The traffic does not show which of several groups leads to the output.
         records
-            .flat_map(|record| self.history.commits_past(record))
+            .flat_map(|record| self.deciding_commits(record))
             .rfind(|commit| step.is_none_or(|step| step.process == commit.by.process()))
     }
 
@@ -240,6 +251,11 @@ impl<'a> Evidence<'a> {
         let Some(start) = start.filter(|start| start.offset > record.offset) else {
             return loss.fetches.is_empty().then(|| self.explain_skip(loss, record));
         };
+        if (start.is_at_end || loss.fetches.is_empty())
+            && let found @ Some(_) = super::groups::after_other_group(history, loss, start.at)
+        {
+            return found;
+        }
         if self.has_fired(Action::ExpireOffsets, Instant::ZERO..start.at) {
             let text = format!("{by} began to read {of} at offset {}", start.offset);
             let explanation = Explanation::new(Cause::ResetAfterExpiry, by);

@@ -22,7 +22,9 @@ mod duplicate;
 mod early_commit;
 mod entity;
 mod expiry;
+mod extra_success;
 mod fix;
+mod groups;
 mod idiom;
 mod invariant;
 mod known_issue;
@@ -62,6 +64,7 @@ use crate::instance::Instance;
 use crate::verdict::{Judgment, Problem, Violation, bad_rows, unfinished};
 pub use affected::{AffectedInput, affected_inputs};
 pub use container::container_fact;
+pub use extra_success::diagnose_extra_success;
 use fix::Fix;
 pub(crate) use invariant::diagnose_invariant;
 pub use known_issue::KnownIssue;
@@ -382,7 +385,7 @@ pub fn diagnose_input(
         violation,
         summary: evidence.summarize(violation),
         count: match violation {
-            Violation::Invariant(_) | Violation::Check => 0,
+            Violation::Invariant(_) | Violation::Copies | Violation::Check => 0,
             Violation::Claim(kind) => judgment.count(kind),
         },
         input,
@@ -488,7 +491,7 @@ impl<'a> Evidence<'a> {
 
     fn example(&self, violation: Violation) -> ReportedProblem<'a> {
         match violation {
-            Violation::Invariant(_) => ReportedProblem::default(),
+            Violation::Invariant(_) | Violation::Copies => ReportedProblem::default(),
             // The number of writes says nothing if the application also had other records.
             Violation::Check if !self.history.extra_records.is_empty() => {
                 ReportedProblem::default()
@@ -527,6 +530,12 @@ impl<'a> Evidence<'a> {
 
     fn explain_problem(&self, problem: &Problem) -> Option<Explanation> {
         let input = problem.input;
+        if problem.kind == Kind::Duplicated
+            && !self.history.is_aborted(input)
+            && let found @ Some(_) = groups::of_duplicate(self, problem)
+        {
+            return found;
+        }
         if let found @ Some(_) = self.explain_by_order(problem) {
             return found;
         }

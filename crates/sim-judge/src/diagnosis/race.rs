@@ -199,6 +199,9 @@ impl<'a> Race<'a> {
     }
 
     pub(super) fn explain(self, history: &'a History, cause: Cause) -> Explanation {
+        if let Some(found) = super::groups::of_race(history, &self) {
+            return found;
+        }
         let interleaving = Some(self.interleaving(history).into());
         Explanation { interleaving, ..Explanation::at_call(cause, self.write) }
     }
@@ -233,6 +236,22 @@ impl<'a> Entity<'a> {
             Some(race) => Some(race.explain(self.history, race.anomaly())),
             None => Some(self.stale_check()?.explain(self.history, Cause::CheckThenAct)),
         }
+    }
+
+    /// Finds a write that changed nothing, because another handler had changed its row since it
+    /// was read. That is a race only if both handlers are known to have succeeded.
+    pub fn ignored_conflict(&self, is_relevant: impl Fn(&Call) -> bool) -> Option<Race<'a>> {
+        let writes = self.calls.iter().copied().filter(|call| !call.is_read() && is_relevant(call));
+        writes.clone().filter(|write| !write.has_effect()).find_map(|write| {
+            writes.clone().filter(|other| other.has_effect()).find_map(|other| {
+                let read = read_before(&self.calls, write, other)?;
+                let is_between =
+                    Some(read.at) <= other.committed && Some(other.at) < write.executed;
+                let has_own_read =
+                    read_before(&self.calls, other, write)?.transaction != read.transaction;
+                (is_between && has_own_read).then_some(Race { read, other, write })
+            })
+        })
     }
 
     /// Finds a write that a race fault has delayed while another handler changed what it rests on.

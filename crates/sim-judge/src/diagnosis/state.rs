@@ -35,6 +35,9 @@ impl<'a> Evidence<'a> {
             _ => return None,
         };
         if is_ahead {
+            if let found @ Some(_) = super::groups::of_any_input(self.history) {
+                return found;
+            }
             let refetch = self.history.inputs.iter().find_map(|trace| deliveries(trace).nth(1))?;
             return if refetch.at <= change.at {
                 explained(Cause::StateUpdatedTwice, &refetch.by)

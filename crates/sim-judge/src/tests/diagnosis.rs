@@ -384,7 +384,7 @@ pub fn diagnosis(row: &Row, violation: Violation) -> Diagnosis {
     let judgment = builder.judge(&baseline);
     let has_occurred = match violation {
         Violation::Check => judgment.has_check_failed,
-        Violation::Invariant(_) => judgment.violated_invariant.is_some(),
+        Violation::Invariant(_) | Violation::Copies => judgment.violated_invariant.is_some(),
         Violation::Claim(kind) => judgment.count(kind) > 0,
     };
     assert!(has_occurred, "{:?}: {judgment:?}", row.cause);

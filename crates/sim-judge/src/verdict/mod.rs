@@ -134,6 +134,8 @@ pub enum Violation {
     /// The invariant with this index.
     Invariant(usize),
     Check,
+    /// More competing copies of a step have succeeded than do one after another.
+    Copies,
     Claim(Kind),
 }
 
@@ -211,7 +213,10 @@ impl Judgment {
     /// Returns whether it has a violation that a late output would remove.
     pub fn lacks_output(&self, claims: &[Claim]) -> bool {
         self.violations(claims).into_iter().any(|violation| match violation {
-            Violation::Invariant(_) | Violation::Check | Violation::Claim(Kind::Lost) => true,
+            Violation::Invariant(_)
+            | Violation::Copies
+            | Violation::Check
+            | Violation::Claim(Kind::Lost) => true,
             Violation::Claim(Kind::Changed) => self.has_wrong_state(),
             Violation::Claim(Kind::Duplicated | Kind::Reordered | Kind::Stuck) => false,
         })

@@ -527,6 +527,7 @@ impl Outcome {
             let kind = match violation {
                 Violation::Check => "check",
                 Violation::Invariant(_) => "invariant",
+                Violation::Copies => "copies",
                 Violation::Claim(kind) => kind.key(),
             };
             json.extend(object(json!({

@@ -35,13 +35,6 @@ pub fn cause_hint(name: &str, known: &[&str]) -> String {
 }
 
 pub fn known_causes() -> Vec<Cause> {
-    let groups = [
-        Cause::OF_APPLICATIONS,
-        Cause::OF_CALLS,
-        Cause::OF_LONG_WAITS,
-        Cause::OF_PRODUCTION,
-        Cause::OF_STORES,
-        Cause::OF_ORDERING,
-    ];
-    groups.concat().into_iter().filter(|cause| *cause != Cause::Unknown).collect()
+    let others = [Cause::OF_CLUSTERS, Cause::OF_CONTAINERS, &[Cause::Unknown]].concat();
+    Cause::ALL.iter().copied().filter(|cause| !others.contains(cause)).collect()
 }

@@ -118,6 +118,8 @@ groups! {
         CommitMovedBackward:
             "A lower commit replaced a higher one, so an input was delivered again.";
         CommitNotUsed: "A committed input was delivered again, although nothing had failed.";
+        UnstableGroupId:
+            "Two instances of one process read a topic in different groups, or without joining one. Both processed the same input, or the later one began after an input that the earlier one had not committed.";
         InputNotDeduplicated: "An input was sent twice, and both copies have an output.";
     }
 
