@@ -11,13 +11,19 @@ use crate::fault_free::end_of_outputs;
 use crate::history::{Destination, DirectServer, StepResult};
 use crate::outcome::destinations_of;
 use crate::undecided::{ReasonId, UndecidedReason};
+use crate::untested::mistakes;
 use crate::verdict::{is_unordered, ordered_tables};
 
 /// Returns why the claims cannot be judged in full for this application.
 pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<UndecidedReason> {
     let mut all = Vec::from_iter(container(baseline));
     all.extend(logged_errors(baseline));
-    all.extend(unused_rules(baseline));
+    all.extend(untested_rules(baseline));
+    for reason in unused_rules(baseline) {
+        if !all.contains(&reason) {
+            all.push(reason);
+        }
+    }
     if !baseline.can_repeat && !baseline.history.is_fixed && Kind::Lost.bound(claims).is_some() {
         all.extend(end_of_outputs(&baseline.history, baseline.count()));
     }
@@ -36,6 +42,11 @@ pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<UndecidedReason
         )));
     }
     all
+}
+
+/// Returns the mistakes in the steps and the invariants, which no fault can make up for.
+pub fn untested_rules(baseline: &Baseline) -> Vec<UndecidedReason> {
+    mistakes(&baseline.scope, &baseline.history)
 }
 
 /// Returns why the claim `reordered` cannot be judged, if it is made.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::call::TableName;
-use crate::history::Destination;
+use crate::history::{Destination, ValueType};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr, Deserialize, Serialize)]
 #[strum(serialize_all = "kebab-case")]
@@ -13,6 +13,45 @@ pub enum Condition {
     Never,
     NeverAtRest,
     Sometimes,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+pub enum Values {
+    Literal(ValueType),
+    Probe(usize),
+}
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Operand {
+    pub text: String,
+    pub values: Values,
+}
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Comparison {
+    pub operands: [Operand; 2],
+    /// Whether it asks which is greater, and not whether they are equal.
+    pub is_ordering: bool,
+    /// Whether the operands differ only in the alias of their table.
+    pub is_same_column: bool,
+    /// Whether no other condition chooses the rows that it is about.
+    pub applies_to_all_rows: bool,
+}
+
+/// What a query needs in order to test anything. A probe is a further query, which gives a
+/// [`Sample`](crate::history::Sample) of one of its parts.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub enum Requirement {
+    /// One of the tables must have a row.
+    Rows { probe: usize, tables: Vec<String> },
+    /// A JSON path must have a value. An optional one only must not be misspelled.
+    Field { probe: usize, path: String, is_optional: bool },
+    /// Numbers must be compared as numbers.
+    Comparable(Comparison),
+    /// A `sometimes` query must return nothing while all its tables are empty.
+    NoRowWithoutData { probe: usize },
+    /// A `sometimes` query must be rewritten, because it has a row for any data.
+    OtherForm,
 }
 
 /// What the text of a query names.
@@ -25,6 +64,8 @@ pub struct Mentions {
     /// The literals that it compares with a column `topic`.
     #[serde(default)]
     pub topics: BTreeSet<String>,
+    #[serde(default)]
+    pub requirements: Vec<Requirement>,
 }
 
 impl Mentions {

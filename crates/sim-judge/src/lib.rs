@@ -9,7 +9,8 @@
 //!   each topic, table and field a role by one of the [`rules`]. [`text`] splits their names.
 //!   [`fault_free`] finds the violations in those runs themselves.
 //! - **The user's rules.** Each [`invariant`] is a query, and an input may have another right
-//!   [`outcome`]. [`overwrites`] finds the rows that later inputs replace.
+//!   [`outcome`]. [`overwrites`] finds the rows that later inputs replace. [`untested`] and
+//!   [`unsatisfied`] find the rules and the steps that have tested nothing.
 //! - **The search.** The baseline determines each [`fault`] of the [`plan`], and the [`pace`] of
 //!   the inputs. [`coverage`] keeps the result of each fault.
 //! - **The result.** [`verdict`] classifies each input, [`content`] compares the fields of outputs,
@@ -52,4 +53,6 @@ pub mod text;
 pub mod tokens;
 pub mod trial;
 pub mod undecided;
+pub mod unsatisfied;
+pub mod untested;
 pub mod verdict;

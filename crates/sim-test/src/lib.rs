@@ -25,6 +25,7 @@ mod inputs;
 mod logged_error;
 mod network;
 mod obstacle;
+mod probes;
 mod process;
 mod queries;
 mod recording;

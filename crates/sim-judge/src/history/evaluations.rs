@@ -1,12 +1,12 @@
 //! The results of the queries of the invariants in one trial.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use seedlog::time::Instant;
 use serde::{Deserialize, Serialize};
 
-use super::History;
+use super::{History, Sample};
 
 /// What a query has returned that must return nothing.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -33,6 +33,13 @@ pub struct RestCheck {
     pub failure: Option<BadRows>,
 }
 
+/// The results before the first input.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct StartCheck {
+    pub seen: BTreeSet<usize>,
+    pub empty_probes: BTreeSet<usize>,
+}
+
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Evaluations {
     /// The first result of a `never` query that had rows.
@@ -48,6 +55,31 @@ pub struct Evaluations {
     pub checked_commits: u64,
     /// Why a query could not run.
     pub error: Option<String>,
+    /// The result of each probe that could run.
+    #[serde(default)]
+    pub samples: BTreeMap<usize, Sample>,
+    #[serde(default)]
+    pub start: StartCheck,
+}
+
+impl Evaluations {
+    pub fn has_value(&self, probe: usize) -> bool {
+        self.samples.get(&probe).is_some_and(Sample::has_value)
+    }
+
+    /// Keeps the results so far as those before the first input.
+    pub fn record_start(&mut self) {
+        let empty = self.samples.keys().copied().filter(|probe| !self.has_value(*probe));
+        self.start = StartCheck { seen: self.seen.clone(), empty_probes: empty.collect() };
+    }
+
+    /// Adds the data that the queries have found in another trial.
+    pub fn absorb(&mut self, other: &Evaluations) {
+        self.seen.extend(&other.seen);
+        for (probe, sample) in &other.samples {
+            self.samples.entry(*probe).or_default().absorb(sample);
+        }
+    }
 }
 
 impl History {

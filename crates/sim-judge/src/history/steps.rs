@@ -11,7 +11,7 @@ use super::{Destination, Field, Fields, History};
 use crate::tokens::{entity_number, token};
 
 /// A position in the cycle of inputs, which has one entity of each sequence.
-#[derive(Clone, Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Slot {
     /// The positions of all inputs of its entity, and of all copies of its step.
     pub entity: Range<usize>,
@@ -19,6 +19,11 @@ pub struct Slot {
     /// The name of its sequence.
     #[serde(default)]
     pub sequence: Option<String>,
+    /// The name of its step, such as `step 2 of refund`.
+    #[serde(default)]
+    pub label: Option<String>,
+    #[serde(default)]
+    pub may_be_rejected: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]

@@ -86,7 +86,7 @@ fn significant_words(name: &str) -> Vec<String> {
 }
 
 /// The word `dead` counts only before `letter`, or at the end.
-pub(super) fn is_dead_letter(name: &str) -> bool {
+pub(crate) fn is_dead_letter(name: &str) -> bool {
     let significant = significant_words(name);
     let Some(last) = significant.last().map(String::as_str) else { return false };
     let has_marker = last == "dead"

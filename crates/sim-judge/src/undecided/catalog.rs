@@ -251,6 +251,20 @@ catalog! {
         SometimesWithoutRow: "A `sometimes` invariant returned no row in any trial.",
             "Correct the [query](sim-test-steps.md#invariants), or add steps that lead to that \
              state.";
+        SometimesAlwaysHasRow: "A `sometimes` query returns a row even if nothing has happened.",
+            "Select the rows themselves instead of `count(*)` or `exists`, or add `having`.";
+        UnknownFieldInQuery: "A JSON path in the query of an invariant had no value in any row.",
+            "Correct the path, or add steps that set the field. To forbid a field, test it with \
+             `is not null`.";
+        TextComparedWithNumber:
+            "The query of an invariant compares text with a number, or orders numbers as text.",
+            "Cast the text, as in `cast(value ->> 'amount' as numeric)`.";
+        EmptyTableInQuery: "A table or topic that an invariant needs was empty in every trial.",
+            "Correct the query, or add steps that fill the table. If it must stay empty, \
+             [forbid any row](sim-test-steps.md#rules-that-test-nothing).";
+        StepAlwaysRejected: "Without faults, the application rejected a step for every entity.",
+            "Correct its path, headers or value. If the rejection is intended, set \
+             `may-be-rejected = true` in the step.";
         QueryFailed: "The query of an invariant could not run in a trial.",
             "Correct the query so that it also runs on the data that a fault leaves. The message \
              has the error.";

@@ -5,15 +5,18 @@
 //! commit begin. A query over several systems therefore reads a state that has really existed.
 
 mod mirror;
+mod probing;
 mod rows;
 mod sqlite;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant as RealInstant};
 
 use seedlog::time::Instant;
 use seedlog_clock::Clock;
-use seedlog_stores::QueryError;
+use seedlog_stores::{QueryError, ResultSet};
 
 pub use self::mirror::KnownColumns;
 use self::mirror::Mirror;
@@ -21,7 +24,7 @@ use self::rows::{MAX_ROWS, bad_rows};
 use self::sqlite::query_error;
 use crate::cluster::{Cluster, ClusterError};
 use crate::dependency::{CommitGate, TrialStores, Waiting};
-use crate::history::{BadRows, History, RestCheck};
+use crate::history::{BadRows, Evaluations, History, RestCheck};
 use crate::inputs::Finder;
 use crate::invariant::Condition;
 use crate::spec::{Query, Test};
@@ -70,14 +73,24 @@ pub enum Occasion {
     Rest,
 }
 
+impl Occasion {
+    /// Returns whether the `never-at-rest` queries run too.
+    const fn is_full(self) -> bool {
+        matches!(self, Occasion::Start | Occasion::Rest)
+    }
+}
+
 pub struct Checker<'a> {
     test: &'a Test,
     finder: &'a Finder,
     mirror: Option<Mirror<'a>>,
     /// Whether a store may differ from its copy in the mirror.
     is_stale: bool,
-    /// The `sometimes` invariants that another trial has satisfied.
-    satisfied: BTreeSet<usize>,
+    /// What the runs without faults have found, which this trial need not look for.
+    normal: Evaluations,
+    /// The invariants whose query has returned a row, and the probes that have timed out.
+    with_rows: BTreeSet<usize>,
+    slow_probes: BTreeSet<usize>,
     /// When the state last changed, if the queries have not read it since.
     unread_since: Option<Instant>,
     next_sample: RealInstant,
@@ -93,14 +106,16 @@ impl<'a> Checker<'a> {
         test: &'a Test,
         finder: &'a Finder,
         known: &'a KnownColumns,
-        satisfied: BTreeSet<usize>,
+        normal: Evaluations,
     ) -> Checker<'a> {
         Checker {
             test,
             finder,
             mirror: Mirror::new(test, known),
             is_stale: true,
-            satisfied,
+            normal,
+            with_rows: BTreeSet::new(),
+            slow_probes: BTreeSet::new(),
             unread_since: None,
             next_sample: RealInstant::now(),
             is_violation_early: false,
@@ -122,14 +137,14 @@ impl<'a> Checker<'a> {
         self.unread_since = Some(now);
     }
 
-    /// Returns the queries to run. Only a full check has those of `never-at-rest`.
+    /// Returns the invariants whose query or whose probes must run.
     fn indexes(&self, history: &History, is_full: bool) -> Vec<usize> {
         let indexes = (0..self.test.queries.len()).filter(|index| {
             match self.test.queries[*index].invariant.condition {
                 Condition::Never => true,
-                Condition::NeverAtRest => is_full,
+                Condition::NeverAtRest => is_full || self.awaits_data(*index, history),
                 Condition::Sometimes => {
-                    !self.satisfied.contains(index) && !history.evaluations.seen.contains(index)
+                    !self.normal.seen.contains(index) && !history.evaluations.seen.contains(index)
                 }
             }
         });
@@ -168,30 +183,37 @@ impl<'a> Checker<'a> {
         );
     }
 
-    fn query(
+    /// Runs a query in the database of an invariant.
+    fn select(
         &mut self,
         index: usize,
+        sql: &str,
+        limit: u8,
         systems: &mut Systems<'_, '_>,
-    ) -> Result<Option<BadRows>, QueryError> {
+    ) -> Result<ResultSet, QueryError> {
         if self.error(false).is_some() {
             return Err(QueryError::Unavailable);
         }
-        let Query { sql, store, .. } = &self.test.queries[index];
-        let limit = MAX_ROWS + 1;
-        let result = match (
-            store.and_then(|store| systems.stores.sessions.get_mut(&store)),
-            &mut self.mirror,
-        ) {
-            (Some(session), _) => session.query(sql, limit.into())?,
+        let store = self.test.queries[index].store;
+        match (store.and_then(|store| systems.stores.sessions.get_mut(&store)), &mut self.mirror) {
+            (Some(session), _) => session.query(sql, limit.into()),
             (None, Some(mirror)) => {
                 if self.is_stale {
                     mirror.copy(systems.stores)?;
                 }
                 self.is_stale = false;
-                mirror.sqlite.query(sql, limit.into()).map_err(query_error)?
+                mirror.sqlite.query(sql, limit.into()).map_err(query_error)
             }
             (None, None) => unreachable!("every query has a store or the mirror"),
-        };
+        }
+    }
+
+    fn query(
+        &mut self,
+        index: usize,
+        systems: &mut Systems<'_, '_>,
+    ) -> Result<Option<BadRows>, QueryError> {
+        let result = self.select(index, &self.test.queries[index].sql, MAX_ROWS + 1, systems)?;
         self.errors.remove(&index);
         Ok(bad_rows(self.test, self.finder, index, &result, systems.now()))
     }
@@ -241,15 +263,22 @@ impl<'a> Checker<'a> {
             || (self.test.kafka.is_some() && occasion != Occasion::Rest);
         let mut is_available = true;
         let mut failure = None;
+        // The probes come last, so that they delay no query.
+        let mut has_row = BTreeMap::new();
         for &index in indexes {
             let query = &self.test.queries[index];
             let is_consistent =
                 query.store.is_some() || (is_quiet && !(is_behind && self.reads_records(index)));
+            if query.invariant.condition == Condition::NeverAtRest && !occasion.is_full() {
+                has_row.extend(is_consistent.then_some((index, false)));
+                continue;
+            }
             let result = if is_consistent {
                 self.query(index, systems)
             } else {
                 Err(QueryError::Unavailable)
             };
+            has_row.extend(result.as_ref().map(|rows| (index, rows.is_some())));
             match result {
                 Ok(rows) if query.invariant.condition == Condition::NeverAtRest => {
                     failure = failure.or(rows)
@@ -258,6 +287,12 @@ impl<'a> Checker<'a> {
                 Err(QueryError::Unavailable) => is_available = false,
                 Err(error) => self.add_error(index, error),
             }
+        }
+        for (index, has_row) in has_row {
+            self.run_probes(index, occasion, has_row, systems);
+        }
+        if occasion == Occasion::Start {
+            systems.history.evaluations.record_start();
         }
         self.unread_since = (!is_available).then(|| systems.now());
         if occasion == Occasion::Rest && is_available {
@@ -301,7 +336,7 @@ impl<'a> Checker<'a> {
         occasion: Occasion,
         systems: &mut Systems<'_, '_>,
     ) -> Result<(), ClusterError> {
-        let is_full = matches!(occasion, Occasion::Start | Occasion::Rest);
+        let is_full = occasion.is_full();
         let indexes = self.indexes(systems.history, is_full);
         let reads_records = indexes.iter().any(|index| self.reads_records(*index));
         let gate = systems.gate;

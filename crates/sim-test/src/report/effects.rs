@@ -4,6 +4,9 @@ use std::fmt::Write as _;
 use std::ops::Range;
 
 use seedlog::time::Instant;
+use seedlog_sim_judge::untested::{
+    Lack, absent_topics, copies_in_one_partition, misleading_comparison, missing_data, mistakes,
+};
 use seedlog_sim_run::delivery::counted;
 use serde_json::{Value, json};
 
@@ -15,7 +18,8 @@ use crate::history::{Destination, EventKind, History, Trace};
 use crate::inputs::{Inputs, token};
 use crate::obstacle::Obstacle;
 use crate::spec::Test;
-use crate::trial::{Finished, Note};
+use crate::trial::{End, Finished, Note};
+use crate::undecided::ReasonId;
 
 const MAX_VALUE_LENGTH: usize = 120;
 const MAX_EFFECTS: usize = 15;
@@ -44,6 +48,8 @@ pub struct Effects {
     rows: Vec<Row>,
     /// Whether the inputs have outputs that a test can judge.
     pub has_outputs: bool,
+    /// Whether an invariant is violated, or a step or an invariant has tested nothing.
+    pub has_rule_problem: bool,
     /// The name of the application, and its output.
     pub name: String,
     pub log: Vec<Note>,
@@ -185,6 +191,55 @@ fn summary(
     rows.into_iter().map(|(label, text)| (label, test.redact(&text))).collect()
 }
 
+/// What a run has shown about the steps and the invariants.
+#[derive(Default)]
+struct RuleRows {
+    problems: Vec<Row>,
+    notes: Vec<Row>,
+    /// Whether the problems say why the run has not settled.
+    explain_end: bool,
+}
+
+impl RuleRows {
+    fn new(test: &Test, trial: &Finished) -> RuleRows {
+        let history = &trial.history;
+        let evaluations = &history.evaluations;
+        let scope = test.judged_scope();
+        let mut rows = RuleRows::default();
+        if let Some(bad) = evaluations.violation.as_ref().or(history.final_rest_failure()) {
+            let invariant = &scope.invariants[bad.invariant];
+            let when = if evaluations.violation.is_none() { " at rest" } else { "" };
+            let fix = misleading_comparison(invariant, evaluations)
+                .unwrap_or("for the verdict, the timeline and the cause, leave out --try".into());
+            rows.problems.push((
+                "problem",
+                format!("the invariant {:?} does not hold{when}", invariant.name),
+            ));
+            rows.problems.extend(super::invariants::bad_rows(bad));
+            rows.problems.push(("fix", fix));
+            rows.explain_end = matches!(&trial.end, End::Stalled(reason) if reason.id == ReasonId::InvariantNotConfirmed);
+        }
+        // A run that has ended early lacks data for that reason.
+        if trial.end != End::Settled {
+            return rows;
+        }
+        let mut reasons = mistakes(&scope, history);
+        for data in missing_data(&scope.invariants, evaluations) {
+            match data.lack {
+                Lack::Field => reasons.extend(data.reason),
+                Lack::Rows => rows.notes.extend(data.warning().map(|text| ("warning", text))),
+            }
+        }
+        for reason in reasons {
+            rows.problems.extend([("problem", reason.text), help(reason.id.name())]);
+        }
+        let topics = absent_topics(&scope, history, std::iter::empty());
+        rows.notes.extend(topics.into_iter().map(|reason| ("warning", reason.text)));
+        rows.notes.extend(copies_in_one_partition(history).into_iter().map(|text| ("note", text)));
+        rows
+    }
+}
+
 impl Effects {
     pub(crate) fn new(
         test: &Test,
@@ -216,9 +271,14 @@ impl Effects {
             });
         }
         let hide = |note: &Note| Note { message: test.redact(&note.message), ..note.clone() };
+        let rules = RuleRows::new(test, trial);
+        let mut rows = summary(test, trial, &log, obstacle.filter(|_| !rules.explain_end));
+        let further = rules.problems.iter().chain(&rules.notes);
+        rows.extend(further.map(|(label, text)| (*label, test.redact(text))));
         Effects {
             inputs: shown,
-            rows: summary(test, trial, &log, obstacle),
+            rows,
+            has_rule_problem: !rules.problems.is_empty(),
             has_outputs: obstacle.is_none(),
             name: test.name().into(),
             log: trial.log.iter().map(hide).collect(),
@@ -263,6 +323,11 @@ impl Effects {
             json!({"token": token, "origin": origin, "value": value, "effects": list(rows)})
         });
         let inputs = Vec::from_iter(inputs);
-        json!({"has_outputs": self.has_outputs, "inputs": inputs, "notes": list(&self.rows)})
+        json!({
+            "has_outputs": self.has_outputs,
+            "has_rule_problem": self.has_rule_problem,
+            "inputs": inputs,
+            "notes": list(&self.rows),
+        })
     }
 }

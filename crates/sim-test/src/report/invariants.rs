@@ -1,57 +1,16 @@
 //! Says how far the invariants of a test file were checked.
 
-use std::collections::BTreeSet;
-
+pub use seedlog_sim_judge::unsatisfied::{
+    describe_unsatisfied, unknown_topics, unsatisfied_invariants, unsatisfied_names,
+};
+use seedlog_sim_judge::untested::{copies_in_one_partition, mistakes_in, still_missing};
 use serde_json::{Value, json};
 
 use super::Row;
 use crate::baseline::Baseline;
-use crate::coverage::Coverage;
 use crate::history::{BadRows, Destination};
 use crate::invariant::{Condition, Invariant};
 use crate::search::Results;
-use crate::undecided::{ReasonId, UndecidedReason};
-
-/// Returns the names of the `sometimes` invariants that no trial has satisfied.
-pub fn unsatisfied_names(baseline: &Baseline, coverage: &Coverage) -> Vec<String> {
-    let seen = &baseline.history.evaluations.seen | &coverage.evaluations.seen;
-    let all = baseline.scope.invariants.iter().enumerate();
-    let unsatisfied = all.filter(|(index, invariant)| {
-        invariant.condition == Condition::Sometimes && !seen.contains(index)
-    });
-    unsatisfied.map(|(_, invariant)| invariant.name.clone()).collect()
-}
-
-pub fn describe_unsatisfied(name: &str) -> UndecidedReason {
-    ReasonId::SometimesWithoutRow.with(format!(
-        "the query of {name:?} returned no row in any trial; correct it, or add steps that lead to \
-         that state"
-    ))
-}
-
-/// Returns a reason for each `sometimes` invariant that no trial has satisfied.
-pub fn unsatisfied_invariants(baseline: &Baseline, coverage: &Coverage) -> Vec<UndecidedReason> {
-    unsatisfied_names(baseline, coverage).iter().map(|name| describe_unsatisfied(name)).collect()
-}
-
-/// Returns a reason for each query that selects the records of a topic which no trial had.
-pub fn unknown_topics(baseline: &Baseline, coverage: &Coverage) -> Vec<UndecidedReason> {
-    let logs = baseline.history.logs.keys().map(|partition| &*partition.topic);
-    let known: BTreeSet<&str> = logs.chain(coverage.requested_topics()).collect();
-    let invariants =
-        baseline.scope.invariants.iter().filter(|invariant| {
-            invariant.is_embedded && invariant.mentions.tables.contains("records")
-        });
-    let reasons = invariants.filter_map(|Invariant { name, mentions, .. }| {
-        let topic = mentions.topics.iter().find(|topic| !known.contains(topic.as_str()))?;
-        Some(ReasonId::UnknownTopicInQuery.with(format!(
-            "the query of {name:?} reads the topic {topic:?}, which does not exist; use one of {}, \
-             or declare it in a [[topics]] table",
-            Vec::from_iter(known.iter().copied()).join(", ")
-        )))
-    });
-    reasons.collect()
-}
 
 pub fn bad_rows(rows: &BadRows) -> Vec<Row> {
     let more = rows.has_more.then(|| "and more".into());
@@ -63,7 +22,18 @@ pub fn rows(results: &Results) -> Vec<Row> {
     let all = [&results.coverage.evaluations, &baseline.history.evaluations];
     let commits: u64 = all.iter().map(|evaluations| evaluations.commits).sum();
     let checked: u64 = all.iter().map(|evaluations| evaluations.checked_commits).sum();
+    let missing = still_missing(baseline, &results.coverage.evaluations);
     let rows = baseline.scope.invariants.iter().enumerate().map(|(index, invariant)| {
+        let mistakes = mistakes_in(index, invariant, &baseline.history.evaluations).into_iter();
+        let lacking = missing.iter().filter(|data| data.invariant == index);
+        if let Some(reason) = mistakes.chain(lacking.filter_map(|data| data.reason.clone())).next()
+        {
+            let is_reported = results.undecided.iter().any(|other| other.reason == reason);
+            return (
+                "untested",
+                if is_reported { format!("{:?}", invariant.name) } else { reason.text },
+            );
+        }
         let extent = match invariant.condition {
             Condition::Never if checked == commits => format!("after each of {commits} commits"),
             Condition::Never => format!(
@@ -85,7 +55,8 @@ pub fn rows(results: &Results) -> Vec<Row> {
         };
         ("checked", format!("{:?}, {extent}{note}", invariant.name))
     });
-    rows.collect()
+    let notes = copies_in_one_partition(&baseline.history).into_iter().map(|text| ("note", text));
+    rows.chain(notes).collect()
 }
 
 fn reads_no_topic(baseline: &Baseline, invariant: &Invariant) -> bool {

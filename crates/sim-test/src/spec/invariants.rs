@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{SpecError, Test};
 use crate::invariant::{Condition, Invariant, Mentions};
+use crate::probes::{Analysis, Dialect, Probe};
 
 const MAX_INVARIANTS: usize = 100;
 const PLACEHOLDERS: [&str; 4] = ["{entity}", "{entity:uuid}", "{token}", "{copy}"];
@@ -29,6 +30,7 @@ pub struct InvariantTable {
 pub struct Query {
     pub invariant: Invariant,
     pub sql: String,
+    pub probes: Vec<Probe>,
     /// The index of its store, unless it runs in the embedded SQLite.
     pub store: Option<usize>,
     /// The file and the line.
@@ -163,13 +165,20 @@ impl Test {
         if let Some(placeholder) = PLACEHOLDERS.into_iter().find(|name| sql.contains(name)) {
             return Err(InvariantError::Placeholder(placeholder));
         }
+        let dialect = match store.and_then(|store| self.products().nth(store)) {
+            None => Dialect::Sqlite,
+            Some(product) if *product == seedlog_stores::POSTGRES => Dialect::Postgres,
+            Some(_) => Dialect::Mysql,
+        };
+        let first_id = self.queries.iter().map(|query| query.probes.len()).sum();
+        let Analysis { requirements, probes, .. } = Analysis::of(sql, condition, dialect, first_id);
         let invariant = Invariant {
             name: name.clone(),
             condition,
             is_embedded: store.is_none(),
-            mentions: mentions(sql),
+            mentions: Mentions { requirements, ..mentions(sql) },
         };
-        Ok(Query { invariant, sql: sql.into(), store, place: place.clone() })
+        Ok(Query { invariant, sql: sql.into(), probes, store, place: place.clone() })
     }
 
     pub(super) fn add_queries(&mut self) -> Result<(), SpecError> {

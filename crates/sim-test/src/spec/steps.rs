@@ -39,6 +39,7 @@ pub struct StepTable {
     framing: Option<Framing>,
     copies: Option<usize>,
     retry: Option<bool>,
+    may_be_rejected: Option<bool>,
     pub process: Option<String>,
     store: Option<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -69,6 +70,7 @@ pub struct EntityStep {
     pub generator: Option<String>,
     pub copies: usize,
     pub retries: bool,
+    may_be_rejected: bool,
     /// The process that gets its request, if the test does not choose it.
     pub process: Option<String>,
     pub capture: BTreeMap<String, String>,
@@ -165,6 +167,7 @@ impl StepTable {
         allow("copies", self.copies.is_some(), &["topic", "request", "sql", "command"])?;
         allow("capture", !self.capture.is_empty(), &["request", "sql", "command"])?;
         allow("retry", self.retry.is_some(), &["request", "command"])?;
+        allow("may-be-rejected", self.may_be_rejected.is_some(), &["topic", "request"])?;
         allow("process", self.process.is_some(), &["request"])?;
         allow("store", self.store.is_some(), &["sql"])?;
         if self.copies.is_some_and(|copies| !(1..=MAX_COPIES).contains(&copies)) {
@@ -307,6 +310,7 @@ impl Test {
             generator: table.command.clone().filter(|_| table.topic.is_some()),
             copies: table.copies.unwrap_or(1),
             retries: table.retry.unwrap_or(is_idempotent),
+            may_be_rejected: table.may_be_rejected.unwrap_or(false),
             process: table.process.clone(),
             capture: table.capture.clone(),
             slots: 0..0,
@@ -361,6 +365,8 @@ impl Test {
                     entity: sequence.slots.clone(),
                     copies: step.slots.clone(),
                     sequence: sequence.name.clone(),
+                    label: Some(step.label.clone()),
+                    may_be_rejected: step.may_be_rejected,
                 }));
                 if let StepAction::Wait(time) = step.action {
                     wait += time;

@@ -333,6 +333,11 @@ fn step() -> Table {
             "Whether a failed request is repeated [default: if its method is idempotent, or it has \
              an idempotency key].",
         )
+        .key(
+            "may-be-rejected",
+            boolean(),
+            "Whether the test can hold although the application always rejects this step.",
+        )
         .key("process", string(), "The process that gets a request [default: one that accepts it].")
         .key("store", string(), "`postgres` or `mysql`, for `sql` in a test that has both.")
         .key(

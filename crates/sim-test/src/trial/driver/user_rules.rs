@@ -15,7 +15,7 @@ impl Driver<'_> {
                 context.test,
                 &context.inputs.finder,
                 &context.shared.known_columns,
-                self.trial.satisfied_invariants(),
+                self.trial.normal_evaluations(),
             ));
         }
         self.run_queries(Occasion::Start)?;

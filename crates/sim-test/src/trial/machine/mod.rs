@@ -36,7 +36,6 @@ mod supervisor;
 mod unfinished;
 mod watchdog;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use seedlog::time::Instant;
@@ -54,7 +53,7 @@ pub use self::stall::Evidence;
 use super::error::{Fatal, Stall, Stop};
 use super::record::{End, Finished, Job};
 use crate::baseline::Baseline;
-use crate::history::History;
+use crate::history::{Evaluations, History};
 use crate::instance::Instance;
 use crate::source::Server;
 
@@ -161,9 +160,9 @@ impl<'a> Trial<'a> {
         app.is_loaded() || (app.baseline.is_none() && app.history.inputs.len() > MAX_LIGHT_INPUTS)
     }
 
-    /// Returns the `sometimes` invariants that the runs without faults have satisfied.
-    pub fn satisfied_invariants(&self) -> BTreeSet<usize> {
-        self.app.normal().evaluations.seen.clone()
+    /// Returns what the queries have found in the runs without faults.
+    pub fn normal_evaluations(&self) -> Evaluations {
+        self.app.normal().evaluations.clone()
     }
 
     /// Returns whether time may be skipped until the next poll.
