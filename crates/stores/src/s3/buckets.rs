@@ -6,10 +6,10 @@ use std::time::SystemTime;
 
 use seedlog_proxy::{Header, StatementResult, StubResponse};
 
-use super::listing::{Listing, list};
+use super::listing::{Listing, list, list_buckets};
 use super::object::{Object, etag_of, hex, md5, metadata_of};
 use super::request::{Action, Location, Part, S3Request};
-use super::response::{ApiError, document, element, empty, header, with_etag};
+use super::response::{ApiError, document, element, empty, header, stored};
 use crate::pattern;
 use crate::snapshot::Table;
 
@@ -21,6 +21,13 @@ struct Upload {
     location: Location,
     metadata: Vec<Header>,
     parts: BTreeMap<u32, Vec<u8>>,
+}
+
+/// An SDK repeats CompleteMultipartUpload if it has got no response.
+struct Completion {
+    location: Location,
+    parts: Vec<Part>,
+    response: StubResponse,
 }
 
 pub struct Outcome {
@@ -50,6 +57,9 @@ pub struct Buckets {
     /// The tables that have changed in this trial, with their rows unless those are outdated.
     changed: BTreeMap<String, Option<Arc<Table>>>,
     uploads: BTreeMap<String, Upload>,
+    completions: BTreeMap<String, Completion>,
+    /// The documents of the buckets' settings. Each has its parameter as the key.
+    settings: BTreeMap<Location, Vec<u8>>,
     started_uploads: u64,
     written_bytes: usize,
 }
@@ -59,6 +69,7 @@ impl Buckets {
         Buckets {
             objects: self.objects.clone(),
             members: self.members.clone(),
+            settings: self.settings.clone(),
             ..Buckets::default()
         }
     }
@@ -122,8 +133,15 @@ impl Buckets {
     }
 
     fn upload(&mut self, request: &S3Request<'_>) -> Result<&mut Upload, ApiError> {
-        let upload = self.uploads.get_mut(request.parameter("uploadId").unwrap_or_default());
+        let upload = self.uploads.get_mut(request.upload_id());
         upload.filter(|upload| upload.location == request.location).ok_or(ApiError::NO_SUCH_UPLOAD)
+    }
+
+    /// Returns the earlier response if a request completes an upload again.
+    pub fn repeated_completion(&self, request: &S3Request<'_>) -> Option<&StubResponse> {
+        let Action::CompleteMultipartUpload(parts) = &request.action else { return None };
+        let first = self.completions.get(request.upload_id())?;
+        (first.location == request.location && first.parts == *parts).then_some(&first.response)
     }
 
     fn assemble(
@@ -137,6 +155,7 @@ impl Buckets {
             return Err(ApiError::invalid("InvalidPartOrder"));
         }
         let mut content = Vec::new();
+        let mut ranges = Vec::new();
         let mut digests = Vec::new();
         for (position, Part { number, etag }) in (1..).zip(parts) {
             let part =
@@ -145,19 +164,17 @@ impl Buckets {
             if position < parts.len() && part.len() < MIN_PART_BYTES {
                 return Err(ApiError::invalid("EntityTooSmall"));
             }
+            ranges.push(content.len()..content.len() + part.len());
             content.extend(part);
             digests.extend(md5(part));
         }
         let etag = format!("\"{}-{}\"", hex(&md5(&digests)), parts.len());
-        Ok(Object { etag, ..Object::new(content, upload.metadata.clone(), now) })
+        Ok(Object { etag, parts: ranges, ..Object::new(content, upload.metadata.clone(), now) })
     }
 
     fn source(&self, request: &S3Request<'_>, from: &Location) -> Result<&Object, ApiError> {
         let source = self.get(from)?;
-        let has_etag = |name| request.header(name).map(|list| source.has_etag(list));
-        if has_etag("x-amz-copy-source-if-match") == Some(false)
-            || has_etag("x-amz-copy-source-if-none-match") == Some(true)
-        {
+        if source.check_read(request, "x-amz-copy-source-")? {
             return Err(ApiError::PRECONDITION);
         }
         Ok(source)
@@ -193,15 +210,23 @@ impl Buckets {
     }
 
     fn write(&mut self, request: &S3Request<'_>, now: SystemTime) -> Result<Outcome, ApiError> {
+        if let Some(response) = self.repeated_completion(request) {
+            return Ok(outcome(response.clone(), 1, Vec::new()));
+        }
         let object = self.new_object(request, now)?;
         self.check_conditions(request)?;
         self.reserve(object.content.len())?;
-        let response = if let Action::CompleteMultipartUpload(_) = request.action {
-            self.uploads.remove(request.parameter("uploadId").unwrap_or_default());
+        let response = if let Action::CompleteMultipartUpload(parts) = &request.action {
+            self.uploads.remove(request.upload_id());
             let content = names(&request.location) + &element("ETag", &object.etag);
-            document("CompleteMultipartUploadResult", &content)
+            let response = document("CompleteMultipartUploadResult", &content);
+            let location = request.location.clone();
+            let completion =
+                Completion { location, parts: parts.clone(), response: response.clone() };
+            self.completions.insert(request.upload_id().into(), completion);
+            response
         } else if request.action == Action::PutObject {
-            with_etag(&object.etag)
+            stored(&object.etag, request.checksum.as_ref())
         } else {
             copy_result("CopyObjectResult", &object.etag, now)
         };
@@ -211,9 +236,7 @@ impl Buckets {
 
     fn read(&self, request: &S3Request<'_>) -> Result<Outcome, ApiError> {
         let object = self.get(&request.location)?;
-        if request.header("if-match").is_some_and(|list| !object.has_etag(list)) {
-            return Err(ApiError::PRECONDITION);
-        }
+        let is_unchanged = object.check_read(request, "")?;
         let mut response =
             StubResponse { status: 200, headers: object.metadata.clone(), body: Vec::new() };
         response.headers.extend([
@@ -222,9 +245,12 @@ impl Buckets {
             header("Accept-Ranges", "bytes"),
         ]);
         let size = object.content.len();
-        if request.header("if-none-match").is_some_and(|list| object.has_etag(list)) {
+        if request.part_number()?.is_some() && !object.parts.is_empty() {
+            response.headers.push(header("x-amz-mp-parts-count", object.parts.len()));
+        }
+        if is_unchanged {
             response.status = 304;
-        } else if let Some(range) = request.range("range", size)? {
+        } else if let Some(range) = object.requested(request)? {
             let text = format!("bytes {}-{}/{size}", range.start, range.end - 1);
             response.status = 206;
             response.headers.push(header("Content-Range", text));
@@ -285,15 +311,20 @@ impl Buckets {
                     names.into_iter().map(Into::into).collect(),
                 ));
             }
-            Action::ListBuckets => {
-                let buckets = self
-                    .objects
-                    .keys()
-                    .map(|name| format!("<Bucket>{}</Bucket>", element("Name", name)));
-                document(
-                    "ListAllMyBucketsResult",
-                    &format!("<Buckets>{}</Buckets>", String::from_iter(buckets)),
-                )
+            Action::ListBuckets => list_buckets(self.objects.keys(), request)?,
+            Action::GetBucketSetting(setting) => {
+                let body = self.settings.get(&location.with_key(setting.parameter));
+                let body = body.ok_or(ApiError { status: 404, code: setting.missing })?;
+                StubResponse { body: body.clone(), ..empty(200) }
+            }
+            Action::PutBucketSetting(setting) => {
+                self.reserve(request.body.len())?;
+                self.settings.insert(location.with_key(setting.parameter), request.body.clone());
+                empty(if matches!(setting.parameter, "policy" | "tagging") { 204 } else { 200 })
+            }
+            Action::DeleteBucketSetting(setting) => {
+                self.settings.remove(&location.with_key(setting.parameter));
+                empty(204)
             }
             Action::CreateBucket | Action::HeadBucket => {
                 self.objects.entry(location.bucket.clone()).or_default();
@@ -312,7 +343,8 @@ impl Buckets {
                 document("InitiateMultipartUploadResult", &content)
             }
             Action::UploadPart(number) => {
-                with_etag(&self.add_part(request, *number, request.body.clone())?)
+                let etag = self.add_part(request, *number, request.body.clone())?;
+                stored(&etag, request.checksum.as_ref())
             }
             Action::UploadPartCopy(number, from) => {
                 let content = &self.source(request, from)?.content;
@@ -322,7 +354,7 @@ impl Buckets {
             }
             Action::AbortMultipartUpload => {
                 self.upload(request)?;
-                self.uploads.remove(request.parameter("uploadId").unwrap_or_default());
+                self.uploads.remove(request.upload_id());
                 empty(204)
             }
         };

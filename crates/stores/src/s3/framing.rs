@@ -54,10 +54,16 @@ impl Connection<'_> {
         let bucket = &request.location.bucket;
         let on_object =
             |verb, records| vec![statement(verb, bucket, &request.location.key, records)];
+        if lock(&self.store.buckets).repeated_completion(request).is_some() {
+            return on_object(Verb::Select, Vec::new());
+        }
         match &request.action {
             Action::ListBuckets
             | Action::CreateBucket
             | Action::HeadBucket
+            | Action::GetBucketSetting(_)
+            | Action::PutBucketSetting(_)
+            | Action::DeleteBucketSetting(_)
             | Action::GetBucketLocation => Vec::new(),
             Action::ListObjects => {
                 let prefix = request.parameter("prefix").unwrap_or_default();
@@ -109,7 +115,9 @@ impl Connection<'_> {
         // A missing object and one that exists already are ordinary results.
         let error = result.as_ref().err().filter(|error| {
             let is_missing = **error == ApiError::NO_SUCH_KEY && !is_write;
-            !(is_missing || (**error == ApiError::PRECONDITION && is_conditional))
+            let lacks_setting =
+                matches!(request.action, Action::GetBucketSetting(_)) && error.status == 404;
+            !(is_missing || lacks_setting || (**error == ApiError::PRECONDITION && is_conditional))
         });
         let transaction =
             if error.is_some() { Transaction::RolledBack } else { Transaction::Committed };
@@ -138,7 +146,8 @@ impl Session for Connection<'_> {
                 if matches!(&**method, "GET" | "HEAD") {
                     self.session.problem(&text);
                 } else {
-                    self.session.refused_remote(&text);
+                    let step = "switch that request off for the test, as with a variable of --env";
+                    self.session.refused_remote(&format!("{text}; {step}"));
                 }
                 Some(ApiError::NOT_IMPLEMENTED.response())
             }

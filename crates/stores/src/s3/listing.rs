@@ -1,4 +1,4 @@
-//! ListObjects and ListObjectsV2.
+//! ListBuckets, ListObjects and ListObjectsV2.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -14,6 +14,7 @@ use super::response::{ApiError, document, element};
 use crate::store::url_encoded;
 
 const MAX_KEYS: usize = 1_000;
+const MAX_BUCKETS: usize = 10_000;
 
 pub struct Listing {
     pub response: StubResponse,
@@ -29,6 +30,25 @@ fn start_of(request: &S3Request<'_>) -> Option<String> {
             Some(start.unwrap_or_default().into())
         }
     }
+}
+
+pub fn list_buckets<'a>(
+    names: impl Iterator<Item = &'a String>,
+    request: &S3Request<'_>,
+) -> Result<StubResponse, ApiError> {
+    let invalid = ApiError::invalid("InvalidArgument");
+    let start = start_of(request).ok_or(invalid)?;
+    let limit = request.parameter("max-buckets").map_or(Ok(MAX_BUCKETS), str::parse);
+    let limit = limit.ok().filter(|limit| (1..=MAX_BUCKETS).contains(limit)).ok_or(invalid)?;
+    let prefix = request.parameter("prefix").unwrap_or_default();
+    let names = Vec::from_iter(names.filter(|name| **name > start && name.starts_with(prefix)));
+    let page = names.iter().take(limit);
+    let page = page.map(|name| format!("<Bucket>{}</Bucket>", element("Name", name)));
+    let mut xml = format!("<Buckets>{}</Buckets>", String::from_iter(page));
+    if names.len() > limit {
+        xml += &element("ContinuationToken", BASE64_URL_SAFE_NO_PAD.encode(names[limit - 1]));
+    }
+    Ok(document("ListAllMyBucketsResult", &xml))
 }
 
 pub fn list(

@@ -1,13 +1,15 @@
 //! An object, and its rows.
 
 use std::fmt::Write as _;
+use std::ops::Range;
 use std::time::SystemTime;
 
+use httpdate::HttpDate;
 use md5::{Digest as _, Md5};
 use seedlog_proxy::Header;
 
 use super::request::S3Request;
-use super::response::header;
+use super::response::{ApiError, header};
 use crate::records::records_in;
 use crate::snapshot::{Column, Row};
 
@@ -61,6 +63,8 @@ pub struct Object {
     pub etag: String,
     pub metadata: Vec<Header>,
     pub modified: SystemTime,
+    /// The bytes of each part, if it is from a multipart upload.
+    pub parts: Vec<Range<usize>>,
     /// There is at least one. A format that cannot be read has only a hash, and so no tokens.
     pub records: Vec<Vec<u8>>,
 }
@@ -71,12 +75,45 @@ impl Object {
         let unreadable = || vec![format!("unreadable {etag}").into()];
         let mut records = records_in(&content).unwrap_or_else(unreadable);
         records.resize(records.len().max(1), Vec::new());
-        Object { content, etag, metadata, modified, records }
+        Object { content, etag, metadata, modified, parts: Vec::new(), records }
     }
 
     pub fn has_etag(&self, list: &str) -> bool {
         let mut etags = list.split(',').map(|etag| etag.trim().trim_matches('"'));
         etags.any(|etag| etag == "*" || etag == self.etag.trim_matches('"'))
+    }
+
+    /// Returns whether it is the version that a request names with an ETag, or else with a date.
+    fn is_version(&self, etags: Option<&str>, date: Option<&str>) -> Option<bool> {
+        let by_date = || Some(HttpDate::from(self.modified) <= date?.parse().ok()?);
+        etags.map(|list| self.has_etag(list)).or_else(by_date)
+    }
+
+    /// Checks the conditions of a read, whose headers start with `prefix`. Returns whether the
+    /// client has this version already.
+    pub fn check_read(&self, request: &S3Request<'_>, prefix: &str) -> Result<bool, ApiError> {
+        let get = |name| request.header(&format!("{prefix}{name}"));
+        if self.is_version(get("if-match"), get("if-unmodified-since")) == Some(false) {
+            return Err(ApiError::PRECONDITION);
+        }
+        Ok(self.is_version(get("if-none-match"), get("if-modified-since")) == Some(true))
+    }
+
+    /// Returns the range or the part that a request asks for.
+    pub fn requested(&self, request: &S3Request<'_>) -> Result<Option<Range<usize>>, ApiError> {
+        let size = self.content.len();
+        let part = match request.part_number()? {
+            None => return request.range("range", size),
+            Some(_) if request.header("range").is_some() => {
+                return Err(ApiError::invalid("InvalidRequest"));
+            }
+            Some(1) if self.parts.is_empty() => 0..size,
+            Some(number) => {
+                let part = usize::try_from(number - 1).ok().and_then(|at| self.parts.get(at));
+                part.ok_or(ApiError::NO_SUCH_PART)?.clone()
+            }
+        };
+        Ok((size > 0).then_some(part))
     }
 
     pub fn columns(has_batches: bool) -> Vec<Column> {

@@ -7,12 +7,24 @@ use percent_encoding::percent_decode_str;
 use seedlog_proxy::Header;
 use seedlog_proxy::http1::{find, without_chunks};
 
-use super::response::ApiError;
+use super::response::{ApiError, header};
 
 /// The parameters that name no other operation. So do those of a presigned URL.
 const PLAIN_PARAMETERS: &str = "x-id list-type prefix delimiter max-keys marker start-after \
     continuation-token encoding-type fetch-owner uploads uploadId partNumber delete location \
-    AWSAccessKeyId Signature Expires";
+    AWSAccessKeyId Signature Expires max-buckets bucket-region";
+/// The settings of a bucket that can be stored without being applied. Versioning, object locks and
+/// notifications are not among them, because an application's outputs may depend on those.
+const SETTINGS: [Setting; 7] = [
+    Setting { parameter: "lifecycle", missing: "NoSuchLifecycleConfiguration" },
+    Setting { parameter: "cors", missing: "NoSuchCORSConfiguration" },
+    Setting { parameter: "tagging", missing: "NoSuchTagSet" },
+    Setting { parameter: "policy", missing: "NoSuchBucketPolicy" },
+    Setting { parameter: "encryption", missing: "ServerSideEncryptionConfigurationNotFoundError" },
+    Setting { parameter: "publicAccessBlock", missing: "NoSuchPublicAccessBlockConfiguration" },
+    Setting { parameter: "ownershipControls", missing: "OwnershipControlsNotFoundError" },
+];
+const CHECKSUMS: [&str; 5] = ["crc32", "crc32c", "crc64nvme", "sha1", "sha256"];
 const MALFORMED_XML: ApiError = ApiError::invalid("MalformedXML");
 const INVALID_ARGUMENT: ApiError = ApiError::invalid("InvalidArgument");
 const MAX_PART_NUMBER: u32 = 10_000;
@@ -35,7 +47,14 @@ impl Location {
     }
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Setting {
+    pub parameter: &'static str,
+    /// The error code for a bucket without it.
+    pub missing: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {
     pub number: u32,
     pub etag: String,
@@ -48,6 +67,9 @@ pub enum Action {
     CreateBucket,
     HeadBucket,
     GetBucketLocation,
+    GetBucketSetting(Setting),
+    PutBucketSetting(Setting),
+    DeleteBucketSetting(Setting),
     ListObjects,
     GetObject,
     HeadObject,
@@ -68,6 +90,8 @@ pub struct S3Request<'a> {
     pub parameters: BTreeMap<String, String>,
     pub headers: &'a [Header],
     pub body: Vec<u8>,
+    /// The checksum that the client has sent for the body.
+    pub checksum: Option<Header>,
 }
 
 fn decoded(text: &str) -> String {
@@ -102,6 +126,17 @@ fn parts(body: &[u8]) -> Option<Vec<Part>> {
     parts.map(|[number, etag]| Some(Part { number: number.parse().ok()?, etag })).collect()
 }
 
+/// Returns the checksum in a header, or in the trailer after the last chunk.
+fn checksum(headers: &[Header], body: &[u8]) -> Option<Header> {
+    if let Some(name) = text_of(headers, "x-amz-trailer") {
+        let mut lines = body.rsplit(|byte| *byte == b'\n').flat_map(str::from_utf8);
+        let value = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
+        return Some(header(name, value.trim()));
+    }
+    let mut names = CHECKSUMS.iter().map(|algorithm| format!("x-amz-checksum-{algorithm}"));
+    names.find_map(|name| Some(header(&name, text_of(headers, &name)?)))
+}
+
 impl<'a> S3Request<'a> {
     pub fn parse(
         method: &str,
@@ -121,6 +156,7 @@ impl<'a> S3Request<'a> {
             location: Location::parse(&format!("{bucket}{path}")),
             parameters: pairs.collect(),
             headers,
+            checksum: checksum(headers, body),
             body: if hash.starts_with("STREAMING-") { without_chunks(body) } else { body.into() },
         };
         request.action = request.action_of(method)?;
@@ -135,6 +171,16 @@ impl<'a> S3Request<'a> {
         self.parameters.get(name).map(String::as_str)
     }
 
+    pub fn upload_id(&self) -> &str {
+        self.parameter("uploadId").unwrap_or_default()
+    }
+
+    pub fn part_number(&self) -> Result<Option<u32>, ApiError> {
+        let Some(text) = self.parameter("partNumber") else { return Ok(None) };
+        let number = text.parse().ok().filter(|number| (1..=MAX_PART_NUMBER).contains(number));
+        number.map(Some).ok_or(INVALID_ARGUMENT)
+    }
+
     fn action_of(&self, method: &str) -> Result<Action, ApiError> {
         let is_plain = |name: &String| {
             PLAIN_PARAMETERS.split(' ').any(|plain| plain == name)
@@ -144,7 +190,12 @@ impl<'a> S3Request<'a> {
         let has = |name| self.parameters.contains_key(name);
         let source = self.header("x-amz-copy-source").map(Location::parse);
         let is_append = self.header("x-amz-write-offset-bytes").is_some();
+        let is_for_bucket = !self.location.bucket.is_empty() && self.location.key.is_empty();
+        let setting = SETTINGS.into_iter().find(|setting| is_for_bucket && has(setting.parameter));
         Ok(match method {
+            "GET" if let Some(setting) = setting => Action::GetBucketSetting(setting),
+            "PUT" if let Some(setting) = setting => Action::PutBucketSetting(setting),
+            "DELETE" if let Some(setting) = setting => Action::DeleteBucketSetting(setting),
             _ if is_append || !self.parameters.keys().all(is_plain) => {
                 return Err(ApiError::NOT_IMPLEMENTED);
             }
@@ -161,9 +212,7 @@ impl<'a> S3Request<'a> {
                 _ => return Err(ApiError::NOT_IMPLEMENTED),
             },
             "PUT" if has("uploadId") => {
-                let number = self.parameter("partNumber").and_then(|text| text.parse().ok());
-                let number = number.filter(|number| (1..=MAX_PART_NUMBER).contains(number));
-                let number = number.ok_or(INVALID_ARGUMENT)?;
+                let number = self.part_number()?.ok_or(INVALID_ARGUMENT)?;
                 source
                     .map_or(Action::UploadPart(number), |from| Action::UploadPartCopy(number, from))
             }
@@ -172,9 +221,10 @@ impl<'a> S3Request<'a> {
             }
             "POST" if has("uploads") => Action::CreateMultipartUpload,
             "DELETE" if has("uploadId") => Action::AbortMultipartUpload,
-            _ if has("uploadId") || has("partNumber") => return Err(ApiError::NOT_IMPLEMENTED),
+            _ if has("uploadId") => return Err(ApiError::NOT_IMPLEMENTED),
             "GET" => Action::GetObject,
             "HEAD" => Action::HeadObject,
+            _ if has("partNumber") => return Err(ApiError::NOT_IMPLEMENTED),
             "PUT" => source.map_or(Action::PutObject, Action::CopyObject),
             "DELETE" => Action::DeleteObject,
             _ => return Err(ApiError::NOT_IMPLEMENTED),

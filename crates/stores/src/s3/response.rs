@@ -16,6 +16,7 @@ impl ApiError {
     pub const NO_SUCH_UPLOAD: ApiError = ApiError { status: 404, code: "NoSuchUpload" };
     pub const PRECONDITION: ApiError = ApiError { status: 412, code: PRECONDITION_FAILED };
     pub const INVALID_RANGE: ApiError = ApiError { status: 416, code: "InvalidRange" };
+    pub const NO_SUCH_PART: ApiError = ApiError { status: 416, code: "InvalidPartNumber" };
     pub const NOT_IMPLEMENTED: ApiError = ApiError { status: 501, code: "NotImplemented" };
 
     pub const fn invalid(code: &'static str) -> ApiError {
@@ -57,8 +58,10 @@ pub fn empty(status: u16) -> StubResponse {
     StubResponse { status, body: Vec::new(), ..document("", "") }
 }
 
-pub fn with_etag(etag: &str) -> StubResponse {
+/// Returns the response to the upload of an object or a part.
+pub fn stored(etag: &str, checksum: Option<&Header>) -> StubResponse {
     let mut response = empty(200);
     response.headers.push(header("ETag", etag));
+    response.headers.extend(checksum.cloned());
     response
 }

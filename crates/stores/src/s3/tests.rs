@@ -1,4 +1,4 @@
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use proptest::prelude::*;
 use seedlog_proxy::{Header, StubResponse};
@@ -59,6 +59,101 @@ fn an_upload_is_visible_once_it_is_complete() {
         format!("<A><Part><PartNumber>1</PartNumber><ETag>{}</ETag></Part></A>", etag_of(b"a"));
     assert_eq!(send(buckets, "POST /b/k?uploadId=upload-1", &[], &parts).status, 200);
     assert_eq!(values(buckets), ["b/k a"]);
+}
+
+/// Uploads `/b/k` in parts, and returns the body of the request that has completed it.
+fn upload(buckets: &mut Buckets, parts: &[&str]) -> String {
+    send(buckets, "POST /b/k?uploads", &[], "");
+    let mut list = String::from("<A>");
+    for (number, part) in (1..).zip(parts) {
+        send(buckets, &format!("PUT /b/k?uploadId=upload-1&partNumber={number}"), &[], part);
+        let etag = etag_of(part.as_bytes());
+        list += &format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>");
+    }
+    list += "</A>";
+    assert_eq!(send(buckets, "POST /b/k?uploadId=upload-1", &[], &list).status, 200);
+    list
+}
+
+#[test]
+fn a_repeated_completion_succeeds_and_writes_nothing() {
+    let buckets = &mut Buckets::default();
+    let parts = upload(buckets, &["a"]);
+    send(buckets, "PUT /b/k", &[], "newer");
+    assert_eq!(send(buckets, "POST /b/k?uploadId=upload-1", &[], &parts).status, 200);
+    assert_eq!(values(buckets), ["b/k newer"]);
+    let others = parts.replace(">1<", ">2<");
+    assert_eq!(send(buckets, "POST /b/k?uploadId=upload-1", &[], &others).status, 404);
+    assert_eq!(send(buckets, "POST /b/other?uploadId=upload-1", &[], &parts).status, 404);
+}
+
+#[test]
+fn an_upload_returns_the_checksum_of_its_header_or_trailer() {
+    let buckets = &mut Buckets::default();
+    send(buckets, "POST /b/k?uploads", &[], "");
+    let checksum = [header("x-amz-checksum-crc32", "6Le+Qw==")];
+    let streaming = [
+        header("x-amz-content-sha256", "STREAMING-UNSIGNED-PAYLOAD-TRAILER"),
+        header("x-amz-trailer", "x-amz-checksum-crc32"),
+    ];
+    let chunks = "1\r\na\r\n0\r\nx-amz-checksum-crc32:6Le+Qw==\r\n\r\n";
+    for line in ["PUT /b/k", "PUT /b/k?uploadId=upload-1&partNumber=1"] {
+        assert!(send(buckets, line, &checksum, "a").headers.ends_with(&checksum));
+        assert!(send(buckets, line, &streaming, chunks).headers.ends_with(&checksum));
+    }
+}
+
+#[test]
+fn a_part_can_be_read_by_its_number() {
+    let buckets = &mut Buckets::default();
+    upload(buckets, &[&"a".repeat(5 << 20), "last"]);
+    let response = send(buckets, "GET /b/k?partNumber=2", &[], "");
+    assert_eq!(response.status, 206);
+    assert_eq!(response.body, b"last");
+    assert!(response.headers.contains(&header("x-amz-mp-parts-count", 2)));
+    send(buckets, "PUT /b/k", &[], "whole");
+    assert_eq!(send(buckets, "GET /b/k?partNumber=1", &[], "").body, b"whole");
+    assert_eq!(send(buckets, "GET /b/k?partNumber=2", &[], "").status, 416);
+}
+
+#[test]
+fn a_date_is_a_condition_unless_an_etag_is_given() {
+    let buckets = &mut Buckets::default();
+    let put = S3Request::parse("PUT", "/b/k", &[], b"a").unwrap();
+    buckets.execute(&put, SystemTime::UNIX_EPOCH + Duration::from_millis(5_500)).unwrap();
+    let at = |name, second| header(name, format!("Thu, 01 Jan 1970 00:00:0{second} GMT"));
+    let mut get = |headers: &[Header]| send(buckets, "GET /b/k", headers, "").status;
+    assert_eq!(get(&[at("If-Modified-Since", 4)]), 200);
+    assert_eq!(get(&[at("If-Modified-Since", 5)]), 304);
+    assert_eq!(get(&[at("If-Unmodified-Since", 4)]), 412);
+    assert_eq!(get(&[at("If-Unmodified-Since", 4), header("If-Match", etag_of(b"a"))]), 200);
+    let copy = [header("x-amz-copy-source", "b/k"), at("x-amz-copy-source-if-modified-since", 5)];
+    assert_eq!(send(buckets, "PUT /b/copy", &copy, "").status, 412);
+}
+
+#[test]
+fn buckets_are_listed_in_pages() {
+    let buckets = &mut Buckets::default();
+    let mut body = |line| String::from_utf8(send(buckets, line, &[], "").body).unwrap();
+    body("PUT /a");
+    body("PUT /b");
+    assert!(
+        body("GET /?max-buckets=1").contains("a</Name></Bucket></Buckets><ContinuationToken>YQ<")
+    );
+    let last = body("GET /?max-buckets=1&continuation-token=YQ");
+    assert!(last.contains("<Buckets><Bucket><Name>b</Name></Bucket></Buckets></"), "{last}");
+}
+
+#[test]
+fn a_setting_of_a_bucket_is_stored_unless_outputs_may_depend_on_it() {
+    let buckets = &mut Buckets::default();
+    assert_eq!(send(buckets, "PUT /b?lifecycle", &[], "<A/>").status, 200);
+    assert_eq!(send(&mut buckets.unchanged_copy(), "GET /b?lifecycle", &[], "").body, b"<A/>");
+    send(buckets, "DELETE /b?lifecycle", &[], "");
+    assert_eq!(send(buckets, "GET /b?lifecycle", &[], "").status, 404);
+    for line in ["PUT /b?versioning", "PUT /b?notification", "PUT /b/k?tagging"] {
+        assert_eq!(send(buckets, line, &[], "<A/>").status, 501);
+    }
 }
 
 proptest! {
