@@ -7,6 +7,8 @@ pub struct Liveness {
     /// `None` means `{http-port}`, or else the only port of an instance.
     pub port: Option<u16>,
     pub path: String,
+    /// Whether every port that a redirect can name is one of the instance.
+    pub is_isolated: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -29,6 +31,6 @@ impl Liveness {
             Some(_) if !options.isolate => Err(InvalidProbe::SharedPort),
             Some(digits) => digits.parse().map(Some).map_err(|_| InvalidProbe::Syntax),
         };
-        Ok(Some(Liveness { port: port?, path: path.into() }))
+        Ok(Some(Liveness { port: port?, path: path.into(), is_isolated: options.isolate }))
     }
 }
