@@ -18,11 +18,13 @@ pub struct Capability {
     pub name: &'static str,
     /// What is missing, with the step that enables it.
     pub problem: Option<String>,
+    /// What was not tried, although nothing seems to be missing.
+    pub untested: Option<String>,
 }
 
 impl Capability {
     fn new<T>(name: &'static str, result: Result<T, impl Display>) -> Capability {
-        Capability { name, problem: result.err().map(|error| error.to_string()) }
+        Capability { name, problem: result.err().map(|error| error.to_string()), untested: None }
     }
 }
 
@@ -41,13 +43,17 @@ fn try_store(product: &Product, is_interrupted: fn() -> bool) -> Result<(), Stor
 /// Traces a process, creates a private network and a container, and starts each store.
 pub fn capabilities(console: &Console<'_>) -> Vec<Capability> {
     let engine = installed_engines()
-        .pop()
+        .into_iter()
+        .next()
         .ok_or("neither docker nor podman is installed; without one, pass an archive to --image");
+    let untested = engine.ok().map(|name| {
+        format!("{name} is in PATH, but no engine was asked; to check, run `{name} info`")
+    });
     let mut all = vec![
         Capability::new("clock", Clock::simulated()),
         Capability::new("isolation", Network::check()),
         try_images(console.is_interrupted),
-        Capability::new("image-names", engine),
+        Capability { untested, ..Capability::new("image-names", engine) },
     ];
     let sockets = SocketThread::start(&Clock::real());
     let _runtime = sockets.as_ref().map(SocketThread::enter);

@@ -26,11 +26,15 @@ pub fn command(args: &DoctorArgs) -> Result<u8, CommandError> {
     }
     let mut text = String::new();
     let mut parts = Map::new();
-    for Capability { name, problem, .. } in all {
-        let state =
-            problem.as_ref().map_or("works".into(), |problem| format!("missing  {problem}"));
+    for Capability { name, problem, untested, .. } in all {
+        let state = match (&problem, &untested) {
+            (Some(problem), _) => format!("missing  {problem}"),
+            (None, Some(reason)) => format!("untested {reason}"),
+            (None, None) => "works".into(),
+        };
         text += &format!("{name:<12} {state}\n");
-        parts.insert(name.into(), json!({"works": problem.is_none(), "problem": problem}));
+        let part = json!({"works": problem.is_none(), "problem": problem, "untested": untested});
+        parts.insert(name.into(), part);
     }
     let output = Output { json: args.json, junit: None, html: None };
     Ok(output.write(CommandReport::new(Verdict::Held, text, parts.into()))?)
