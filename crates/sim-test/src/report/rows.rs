@@ -268,6 +268,14 @@ pub fn overview(test: &Settings, results: &Results) -> Vec<Row> {
         );
         rows.push(("missed", text));
     }
+    if !test.assumed_volumes.is_empty() {
+        let text = format!(
+            "a VOLUME of the image outlasts a restart, as in Docker: {}; Kubernetes can discard it \
+             unless the pod mounts a volume there; if yours does, confirm that with --volume PATH",
+            test.assumed_volumes.join(", ")
+        );
+        rows.push(("assumed", text));
+    }
     if let Some(path) = &results.shared_files {
         let text = format!("all trials write to {path}; if that is state, put it in {{dir}}");
         rows.push(("shared", text));

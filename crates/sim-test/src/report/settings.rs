@@ -33,6 +33,8 @@ pub struct Settings {
     pub stores: Vec<String>,
     pub services: Vec<String>,
     pub outside_servers: Vec<String>,
+    #[serde(default)]
+    pub assumed_volumes: Vec<String>,
     pub kafka: Option<String>,
     pub rerun_options: String,
     /// The same in all shards of a test.
@@ -63,6 +65,7 @@ impl Settings {
             stores: test.products().map(|product| product.name.into()).collect(),
             services: test.services.iter().map(|service| service.name.to_string()).collect(),
             outside_servers: test.outside_servers(),
+            assumed_volumes: test.assumed_volumes(),
             kafka: test.kafka.as_ref().map(|kafka| kafka.bootstrap.clone()),
             rerun_options: test.rerun_options(),
             digest: test.digest(),

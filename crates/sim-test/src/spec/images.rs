@@ -19,6 +19,8 @@ pub struct Deployment {
     pub working_directory: PathBuf,
     /// A volume comes after those that contain it.
     pub volumes: Vec<Volume>,
+    /// The paths that are volumes only because the image says so.
+    pub assumed_volumes: Vec<PathBuf>,
     pub stop_signal: Signal,
     pub has_init: bool,
     /// The variables of the image and of `--env-file`.
@@ -60,8 +62,10 @@ impl Deployment {
             let target = PathBuf::from("/").join(path);
             volumes.insert(target.clone(), Volume { source: VolumeSource::Anonymous, target });
         }
+        let mut assumed_volumes = Vec::from_iter(volumes.keys().cloned());
         for given in &options.volume {
             let volume = Volume::parse(given)?;
+            assumed_volumes.retain(|path| *path != volume.target);
             volumes.insert(volume.target.clone(), volume);
         }
         let signal = options.stop_signal.as_ref().or(image.stop_signal.as_ref());
@@ -79,6 +83,7 @@ impl Deployment {
                 .join(options.workdir.as_deref().unwrap_or("")),
             volumes: volumes.into_values().collect(),
             stop_signal: signal.map_or(Ok(Signal::SIGTERM), |text| parse_signal(text))?,
+            assumed_volumes,
             has_init: options.init,
             variables,
             entrypoint,
@@ -121,6 +126,16 @@ impl Deployment {
 }
 
 impl Test {
+    /// Returns each `VOLUME` that the user has not confirmed, such as `/data of billing`.
+    pub(crate) fn assumed_volumes(&self) -> Vec<String> {
+        let all = self.processes.iter().filter_map(|process| self.deployments.get(&process.name));
+        let volumes = all.flat_map(|deployment| {
+            let paths = deployment.assumed_volumes.iter();
+            paths.map(|path| format!("{} of {}", path.display(), deployment.name))
+        });
+        volumes.collect()
+    }
+
     /// Unpacks the images that are not in the cache.
     pub(crate) fn load_images(
         &self,
