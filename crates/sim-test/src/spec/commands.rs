@@ -221,6 +221,8 @@ impl Test {
         let files = dotenv::nearby(
             programs.chain([self.application_directory.clone(), self.directory.clone()]),
         );
+        let mounted = self.mounted_secrets().into_iter();
+        self.secrets.extend(mounted.filter(|secret| !public.contains(secret)));
         let of_images = self.deployments.values().map(|deployment| &deployment.variables);
         for variables in files.iter().chain([&self.all_file_variables]).chain(of_images) {
             let mut found = secrets::in_variables(variables);

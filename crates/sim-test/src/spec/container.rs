@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
 use nix::sys::signal::Signal;
@@ -11,13 +12,25 @@ use serde::{Deserialize, Serialize};
 use super::name::is_name;
 use super::upgrade::Words;
 use super::{SearchOptions, Test, one_or_many};
+use crate::secrets::{Secret, in_document};
 
 const HEADING: &str = "Images";
+const MAX_GRACE_PERIOD: Duration = Duration::from_hours(24);
+const MAX_SECRET_BYTES: u64 = 1 << 20;
 /// The keys of [`ContainerOptions`].
-pub const CONTAINER_KEYS: [&str; 8] =
-    ["image", "entrypoint", "user", "workdir", "hostname", "volume", "stop-signal", "init"];
+pub const CONTAINER_KEYS: [&str; 9] = [
+    "image",
+    "entrypoint",
+    "user",
+    "workdir",
+    "hostname",
+    "volume",
+    "stop-signal",
+    "init",
+    "grace-period",
+];
 
-/// They have the names and the meanings of the options of `docker run`.
+/// They have the meanings of the options of `docker run`. Only `grace_period` needs no image.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -56,6 +69,11 @@ pub struct ContainerOptions {
     #[arg(long, help_heading = HEADING)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub init: bool,
+    /// The time between SIGTERM and SIGKILL, as in `terminationGracePeriodSeconds` or
+    /// `stop_grace_period` [default: 30s in a deploy].
+    #[arg(long, value_name = "TIME", help_heading = "Configuration")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub grace_period: Option<String>,
 }
 
 /// A `[[test.setup]]` table.
@@ -83,6 +101,8 @@ pub enum InvalidContainer {
     Volume(String),
     #[error("stop-signal: {0:?} is not a signal such as SIGTERM")]
     Signal(String),
+    #[error("grace-period: {0:?} is not a time of at most 24h; write it like 10s or 1m30s")]
+    GracePeriod(String),
     #[error("{0}: a quotation mark in its command is not closed")]
     Quotes(String),
     #[error("{0}: its image has neither an ENTRYPOINT nor a CMD; give it a command")]
@@ -139,6 +159,11 @@ pub fn parse_signal(text: &str) -> Result<Signal, InvalidContainer> {
     signal.map_err(|_| InvalidContainer::Signal(text.into()))
 }
 
+fn parse_grace_period(text: &str) -> Result<Duration, InvalidContainer> {
+    let period = humantime::parse_duration(text).ok().filter(|time| *time <= MAX_GRACE_PERIOD);
+    period.ok_or_else(|| InvalidContainer::GracePeriod(text.into()))
+}
+
 /// Names an application after its image, as `billing` for `shop/billing:2` or `billing.tar`.
 pub fn name_of_image(reference: &str) -> String {
     let last = reference.trim_end_matches('/').rsplit('/').next().unwrap_or_default();
@@ -157,6 +182,7 @@ impl ContainerOptions {
             volume: [defaults.volume, self.volume].concat(),
             stop_signal: self.stop_signal.or(defaults.stop_signal),
             init: self.init || defaults.init,
+            grace_period: self.grace_period.or(defaults.grace_period),
         }
     }
 
@@ -168,8 +194,12 @@ impl ContainerOptions {
         path.into_iter().chain(volumes).for_each(|text| *text = absolute(text));
     }
 
+    fn needs_image(&self) -> bool {
+        ContainerOptions { grace_period: None, ..self.clone() } != ContainerOptions::default()
+    }
+
     fn check(&self, name: &str) -> Result<(), InvalidContainer> {
-        if self.image.is_none() && *self != ContainerOptions::default() {
+        if self.image.is_none() && self.needs_image() {
             return Err(InvalidContainer::NoImage(name.into()));
         }
         self.volume.iter().try_for_each(|volume| Volume::parse(volume).map(drop))?;
@@ -183,7 +213,9 @@ impl SearchOptions {
     }
 
     pub(crate) fn has_images(&self) -> bool {
-        self.container.image.is_some() || !self.containers.is_empty() || !self.setup_jobs.is_empty()
+        self.container.image.is_some()
+            || self.containers.values().any(ContainerOptions::needs_image)
+            || !self.setup_jobs.is_empty()
     }
 
     pub(crate) const fn has_setup(&self) -> bool {
@@ -198,11 +230,37 @@ impl Test {
         let processes = names.map(|name| (name.clone(), self.options.container_of(name)));
         let jobs = self.options.setup_jobs.iter();
         let all = processes.chain(jobs.map(|job| (job.name.clone(), job.container.clone())));
-        all.filter(|(_, options)| *options != ContainerOptions::default()).collect()
+        all.filter(|(_, options)| options.needs_image()).collect()
+    }
+
+    /// Returns the time between SIGTERM and SIGKILL, if the user has stated it.
+    pub(crate) fn grace_period(&self, process: &str) -> Option<Duration> {
+        parse_grace_period(&self.options.container_of(process).grace_period?).ok()
+    }
+
+    /// Returns the content of the files that are mounted where Compose puts secrets.
+    pub(super) fn mounted_secrets(&self) -> Vec<Secret> {
+        let mut secrets = Vec::new();
+        let volumes = self.containers().into_values().flat_map(|options| options.volume);
+        for Volume { source, target } in volumes.flat_map(|given| Volume::parse(&given)) {
+            let VolumeSource::Files(file) = source else { continue };
+            let path = self.directory.join(file);
+            if target.starts_with("/run/secrets")
+                && path.metadata().is_ok_and(|file| file.is_file() && file.len() < MAX_SECRET_BYTES)
+                && let Ok(text) = std::fs::read_to_string(path)
+            {
+                secrets.extend(in_document(&text));
+                secrets.push(text.trim().into());
+            }
+        }
+        secrets
     }
 
     pub(super) fn check_containers(&self) -> Result<(), InvalidContainer> {
         let SearchOptions { container, containers, setup_jobs, .. } = &self.options;
+        for options in containers.values().chain([container]) {
+            options.grace_period.as_deref().map(parse_grace_period).transpose()?;
+        }
         let mut names = Vec::from_iter(self.processes.iter().map(|process| &process.name));
         let has_own = |name: &&String| containers.get(*name).is_some_and(|own| own.image.is_some());
         if container.image.is_some() && names.iter().all(has_own) {

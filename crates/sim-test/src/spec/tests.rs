@@ -374,6 +374,7 @@ fn a_replay_file_keeps_the_images_of_processes_and_jobs() {
 fn a_mistake_about_an_image_names_its_key() {
     for (keys, expected) in [
         ("command = 'a'\nuser = '7'", "need an image"),
+        ("command = 'a'\ngrace-period = 'soon'", "like 10s"),
         ("image = 'a'\nvolume = 'data'", "NAME:/PATH"),
         ("image = 'a'\nstop-signal = 'END'", "not a signal"),
         ("image = 'a'\n[[test.setup]]\nname = 'b'\ncommand = 'c'", "needs an image"),
@@ -383,4 +384,25 @@ fn a_mistake_about_an_image_names_its_key() {
         let error = read(&format!("[test]\n{keys}"), Spec::default()).unwrap_err();
         assert!(error.contains(expected), "{error}");
     }
+}
+
+#[test]
+fn each_process_can_have_a_grace_period_without_an_image() {
+    let text = "[test]\ngrace-period = '5s'\n[[test.process]]\nname = 'a'\ncommand = 'a'\n\
+                [[test.process]]\nname = 'b'\ncommand = 'b'\ngrace-period = '1m30s'";
+    let test = read(text, Spec::default()).unwrap();
+    let saved = test.replay_file(&[], Schedule::Overlapping);
+    for test in [test, read(&saved, Spec::default()).unwrap()] {
+        assert_eq!(["a", "b"].map(|name| test.grace_period(name).unwrap().as_secs()), [5, 90]);
+        assert!(!test.options.isolate && test.containers().is_empty());
+    }
+}
+
+#[test]
+fn a_mounted_secret_is_hidden() {
+    let workspace = Workspace::new(|| false).unwrap();
+    let path = workspace.directory.join("key.txt");
+    std::fs::write(&path, "made-up\n").unwrap();
+    let text = format!("[test]\nimage = 'a'\nvolume = '{}:/run/secrets/key'", path.display());
+    assert_eq!(read(&text, Spec::default()).unwrap().redact("read made-up"), "read ***");
 }

@@ -279,6 +279,8 @@ impl<'a> App<'a> {
         self.actions.push(Action::Signal { instance: id.clone(), signal });
         let instance = self.supervisor.get_mut(id);
         if signal == Signal::SIGTERM {
+            // What the user has stated comes before the period of a planned fault.
+            instance.grace = self.test.grace_period(id.process()).unwrap_or(instance.grace);
             instance.kill_at.get_or_insert(now + instance.grace);
         } else if signal == Signal::SIGSTOP {
             instance.stop(RunState::Paused { is_long: false }, now);
