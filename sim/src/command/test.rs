@@ -271,6 +271,7 @@ pub fn command(args: &TestArgs) -> Result<u8, CommandError> {
     let file = file.as_deref();
     file.map_or(Ok(()), seedlog_sim_init::check_edited)?;
     let mut test = Test::with_options(file, spec, options).map_err(CommandError::Test)?;
+    test.warnings().for_each(|warning| warn(&warning));
     if let Some(bootstrap) = &args.kafka {
         test.use_kafka(bootstrap.clone(), args.spec.allow_remote);
     }

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
+
+use seedlog_dotenv::{Dialect, Entry, Expander, entries};
 
 use super::names::{Sensitivity, is_public_value};
-use super::text::{self, Source, is_in_name};
+use super::text::{self, Source};
 use super::{HIDDEN, MIN_LENGTH_IN_WORD, Secret, Secrets, in_document};
 
 /// From these lengths on, a word with digits is a generated key: with both cases, or with one.
@@ -13,50 +16,21 @@ const MIN_PLAIN_KEY: usize = 20;
 
 pub type Variables = BTreeMap<String, String>;
 
-/// Replaces `${NAME}` and `${NAME:-default}`.
-fn expand(value: &str, known: &Variables) -> String {
-    let mut expanded = String::new();
-    let mut rest = value;
-    while let Some((before, after)) = rest.split_once("${")
-        && let Some((reference, after)) = after.split_once('}')
-    {
-        let (name, default) = reference.split_once(":-").unwrap_or((reference, ""));
-        let found = std::env::var(name).ok().or_else(|| known.get(name).cloned());
-        expanded.extend([before, found.as_deref().unwrap_or(default)]);
-        rest = after;
-    }
-    expanded + rest
-}
-
-/// Returns the assignments of a `.env` file. A value in quotation marks can have several lines.
-pub fn parse_variables(file: &str) -> Variables {
-    let file = file.replace("\r\n", "\n").replace('\r', "\n");
-    let mut variables = Variables::new();
-    let mut end = 0;
-    let mut end_of_value = 0;
-    for line in file.split_inclusive('\n') {
-        let start = end;
-        end += line.len();
-        let Some((name, value)) = line.split_once('=').filter(|_| start >= end_of_value) else {
-            continue;
-        };
-        let name = name.trim().trim_start_matches("export ").trim();
-        if name.is_empty() || !name.chars().all(is_in_name) {
-            continue;
+/// Returns the variables of a `.env` file in each dialect, because the application may have its own
+/// parser. An invalid line may still have a secret, so it is no error.
+pub fn parse_variables(entries: &[Entry]) -> [Variables; 2] {
+    [Dialect::BracesOnly, Dialect::Compose].map(|dialect| {
+        let mut expander = Expander::new(dialect);
+        let mut variables = Variables::new();
+        for entry in entries {
+            let lookup = |name: &str| {
+                std::env::var(name).ok().or_else(|| variables.get(name).cloned()).into()
+            };
+            let value = expander.value(entry, &lookup);
+            variables.extend(value.map(|value| (entry.name.clone(), value.text)));
         }
-        let rest = file[end - value.len()..].trim_start_matches([' ', '\t']);
-        let quoted = text::quoted(rest);
-        end_of_value = file.len() - rest.len() + quoted.map_or(0, str::len);
-        let value = match quoted {
-            Some(literal) if rest.starts_with('\'') => literal.into(),
-            Some(escaped) => {
-                expand(&escaped.replace("\\n", "\n").replace("\\\"", "\""), &variables)
-            }
-            None => expand(value.split(" #").next().unwrap_or(value).trim(), &variables),
-        };
-        variables.insert(name.into(), value);
-    }
-    variables
+        variables
+    })
 }
 
 fn is_generated(word: &str) -> bool {
@@ -126,7 +100,15 @@ impl SecretDetector {
     /// Adds the secrets of a configuration file or a `.env` file.
     pub fn add_file(&mut self, text: &str) {
         self.0.extend(in_document(text));
-        self.0.extend(in_variables(&parse_variables(text)));
+        // That has covered the lines with a colon, of which a YAML file has thousands.
+        let mut assignments = entries(text);
+        assignments.retain(|entry| entry.separator == Some('='));
+        self.0.extend(parse_variables(&assignments).iter().flat_map(in_variables));
+    }
+
+    /// Stops hiding a word that is public, although a secret of those files equals it.
+    pub fn allow(&mut self, word: &str) {
+        Arc::make_mut(&mut self.0.values).remove(word);
     }
 
     /// Hides the secrets of those files, and whatever looks like one in the text itself.
@@ -142,19 +124,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_dotenv_file_gives_the_same_variables_with_any_line_end() {
-        let file = "# A=0\nexport A = one # note\nB='${A} #'\nC=\"${A}\nD=${UNSET_IN_TEST:-x}\"\n";
-        let expected = [("A", "one"), ("B", "${A} #"), ("C", "one\nD=x")];
-        let expected = Variables::from(expected.map(|(name, value)| (name.into(), value.into())));
-        for line_end in ["\n", "\r\n", "\r"] {
-            assert_eq!(parse_variables(&file.replace('\n', line_end)), expected);
-        }
-    }
-
-    #[test]
     fn secrets_are_found_by_their_name_their_place_or_their_form() {
         for (line, secret) in [
             ("DB_PASSWORD={}", "made-up"),
+            ("DB_PASSWORD='{}", "made-up"),
+            ("DB_PASSWORD: {}", "made-up"),
+            ("DB_PASSWORD=made$$up", "made$up"),
+            ("DB_PASSWORD={}", "made$$up"),
             ("REPORTS=postgres://reports:{}@db/shop", "made-up"),
             ("BUS=Endpoint=sb://bus.test/;SharedAccessKey={};EntityPath=a", "madeUp/value="),
             ("HOOK=https://chat.test/services/{}", "Made0Up1Value2Only3"),

@@ -9,7 +9,7 @@ const PUBLIC_SUFFIXES: &str = "file path dir field stdin endpoint location oldpw
 /// The last words of settings about secrets.
 const PUBLIC_LAST_WORDS: &str = "type algorithm mechanism enabled required ttl timeout interval \
     expiry expiration lifetime seconds minutes hours days count size length limit serializer \
-    deserializer";
+    deserializer host hostname port rounds iterations attempts issuer audience mode queue table";
 /// The last two words of other names that only resemble the name of a secret.
 const PUBLIC_LAST_PAIRS: &str = "token-url token-uri authorization-url authorization-uri \
     max-tokens min-tokens num-tokens max-keys no-auth skip-auth enable-auth disable-auth ttl-ms \
@@ -47,7 +47,12 @@ impl Sensitivity {
             is_listed(CERTAIN_LAST_WORDS, last) || contains_any(&letters, CERTAIN_PARTS);
         let is_data_key = last == "key" && matches!(before, [kind] if is_listed(DATA_KEYS, kind));
         let last_pair = words[words.len().saturating_sub(2)..].join("-");
+        // As in KAFKA_TOPIC_PASSWORD_RESET, but not in KAFKA_TOPIC_PASSWORD.
+        let is_topic = before.iter().any(|word| word == "topic")
+            && Sensitivity::of(last) == Sensitivity::Public
+            && !letters.contains("jaas");
         if is_location(name)
+            || is_topic
             || name.starts_with("--no-")
             || (last == "topic" || words[0] == "topic")
                 && !is_listed("password secret key token", last)

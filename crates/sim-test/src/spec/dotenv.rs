@@ -4,13 +4,15 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use seedlog_dotenv::{Dialect, Entry, Expander, entries};
+use seedlog_sim_cluster::scenario::text::decoded;
+
 use super::SpecError;
 use crate::secrets::{Variables, parse_variables};
-use seedlog_sim_cluster::scenario::text::decoded;
 
 const MAX_BYTES: u64 = 1 << 20;
 
-fn read(path: &Path) -> io::Result<Variables> {
+fn read(path: &Path) -> io::Result<Vec<Entry>> {
     let mut bytes = Vec::new();
     let mut file = File::open(path)?.take(MAX_BYTES);
     file.read_to_end(&mut bytes)?;
@@ -18,18 +20,61 @@ fn read(path: &Path) -> io::Result<Variables> {
         return Err(io::Error::other("it has 1 MiB or more"));
     }
     let text = decoded(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into());
-    Ok(parse_variables(&text))
+    Ok(entries(&text))
 }
 
-pub fn read_files(files: &[String], directory: &Path) -> Result<Variables, SpecError> {
-    let mut variables = Variables::new();
-    for file in files {
-        let read = read(&directory.join(file));
-        variables.extend(
-            read.map_err(|source| SpecError::UnreadableEnvFile { file: file.clone(), source })?,
-        );
+/// The content of the files of `--env-file`.
+#[derive(Default)]
+pub struct EnvFiles {
+    pub variables: Variables,
+    /// One for each line whose value may not be the intended one. None quotes a value.
+    pub warnings: Vec<String>,
+}
+
+impl EnvFiles {
+    /// Reads some files. With `has_images`, the shell's variables do not reach the application.
+    pub fn read(files: &[String], directory: &Path, has_images: bool) -> Result<Self, SpecError> {
+        let mut all = EnvFiles::default();
+        for file in files {
+            let entries = read(&directory.join(file))
+                .map_err(|source| SpecError::UnreadableEnvFile { file: file.clone(), source })?;
+            all.add(file, entries, has_images)?;
+        }
+        Ok(all)
     }
-    Ok(variables)
+
+    fn add(&mut self, file: &str, entries: Vec<Entry>, has_images: bool) -> Result<(), SpecError> {
+        let mut expander = Expander::new(Dialect::BracesOnly);
+        let mut compose = Expander::new(Dialect::Compose);
+        for entry in entries {
+            let Entry { name, line, .. } = &entry;
+            let error = |source| SpecError::EnvFile { file: file.into(), line: *line, source };
+            let lookup = |name: &str| {
+                std::env::var(name).ok().or_else(|| self.variables.get(name).cloned()).into()
+            };
+            entry.problem.clone().map(error).map_or(Ok(()), Err)?;
+            let Some(value) = expander.value(&entry, &lookup) else { continue };
+            value.problem.map(error).map_or(Ok(()), Err)?;
+            let is_overridden = std::env::var(name).is_ok_and(|other| other != value.text);
+            let warning = if is_overridden && !has_images {
+                Some(format!("{name} keeps the value from your shell; to use this one, unset it"))
+            } else if let Some(unset) = value.unset.first() {
+                Some(format!(
+                    "{unset} is not set, so it is empty in {name}; set it or add a default"
+                ))
+            } else if compose.value(&entry, &lookup).is_some_and(|other| other.text != value.text) {
+                Some(format!(
+                    "{name} keeps a $ or a backslash that Compose would replace; write a reference \
+                     as ${{NAME}}, or put the exact value in single quotes"
+                ))
+            } else {
+                None
+            };
+            self.warnings.extend(warning.map(|text| format!("{file}:{line}: {text}")));
+            self.variables.insert(entry.name, value.text);
+        }
+        Ok(())
+    }
 }
 
 fn is_dotenv(path: &Path) -> bool {
@@ -50,5 +95,31 @@ pub fn nearby(directories: impl Iterator<Item = PathBuf>) -> Vec<Variables> {
             files.extend(entries.map(|entry| entry.path()).filter(|path| is_dotenv(path)));
         }
     }
-    files.iter().flat_map(|file| read(file)).collect()
+    files.iter().flat_map(|file| read(file)).flat_map(|entries| parse_variables(&entries)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_invalid_line_is_named_but_not_quoted() {
+        for line in ["made up", "A='made", "A=${made:up}", "A=${UNSET_IN_TEST:?made}"] {
+            let result = EnvFiles::default().add("a.env", entries(&format!("\n{line}")), false);
+            let error = result.unwrap_err().to_string();
+            assert!(error.contains("a.env:2: ") && !error.contains("made"), "{error}");
+        }
+    }
+
+    #[test]
+    fn each_doubtful_value_has_a_warning() {
+        let mut files = EnvFiles::default();
+        files.add("a.env", entries("V_A='a$$b'\nPATH\nUNSET_IN_TEST"), false).unwrap();
+        assert_eq!(Vec::from_iter(files.variables.keys()), ["PATH", "V_A"]);
+        let text = "V_B=${V_A}\nV_C=a$$b\nV_D=${UNSET_IN_TEST}\nPATH=other";
+        files.add("b.env", entries(text), false).unwrap();
+        assert_eq!([&files.variables["V_B"], &files.variables["V_C"]], ["a$$b"; 2]);
+        let starts = Vec::from_iter(files.warnings.iter().map(|warning| &warning[..12]));
+        assert_eq!(starts, ["b.env:2: V_C", "b.env:3: UNS", "b.env:4: PAT"]);
+    }
 }

@@ -22,6 +22,8 @@ pub enum SpecError {
     Container(#[from] super::InvalidContainer),
     #[error("env-file: {file} cannot be read: {source}; create it, or set its variables instead")]
     UnreadableEnvFile { file: String, source: io::Error },
+    #[error("env-file: {file}:{line}: {source}")]
+    EnvFile { file: String, line: u32, source: seedlog_dotenv::Problem },
     #[error("{place}: {source}")]
     At { place: String, source: Box<SpecError> },
     /// The cluster rejects its scenario, with this message.

@@ -159,6 +159,7 @@ pub struct Test {
     pub(crate) file_variables: Variables,
     /// All of them, which containers get.
     all_file_variables: Variables,
+    warnings: Vec<String>,
     /// The processes and the setup jobs that have images, once those are loaded.
     pub(crate) deployments: BTreeMap<String, Arc<Deployment>>,
     /// The cause of a container that cannot occur in these trials.
@@ -421,8 +422,8 @@ impl Test {
         let claimed = claims::options(&spec)?;
         stores::check(&spec, &options)?;
         let directory = spec.directory.clone().unwrap_or_else(|| ".".into());
-        let all_file_variables = dotenv::read_files(&options.env_file, &directory)?;
-        let mut file_variables = all_file_variables.clone();
+        let files = dotenv::EnvFiles::read(&options.env_file, &directory, options.has_images())?;
+        let mut file_variables = files.variables.clone();
         file_variables.retain(|name, _| std::env::var_os(name).is_none());
         environment::check_variables(&spec, &options, &file_variables)?;
         // The faults of a replay file also apply to another command.
@@ -451,7 +452,8 @@ impl Test {
                 &file_variables,
             )?,
             file_variables,
-            all_file_variables,
+            all_file_variables: files.variables,
+            warnings: files.warnings,
             deployments: BTreeMap::new(),
             ruled_out: None,
             recorder: None,
@@ -634,6 +636,11 @@ impl Test {
     /// Returns whether outputs are read with `--check` or from files.
     pub(crate) const fn has_sink(&self) -> bool {
         self.spec.check.is_some() || !self.options.output_file.is_empty()
+    }
+
+    /// Returns a line for each value of `--env-file` that may not be the intended one.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        self.warnings.iter().map(|text| format!("warning: {}", self.redact(text)))
     }
 
     /// Returns the names of the variables that `--env-file` sets.

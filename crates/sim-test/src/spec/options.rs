@@ -327,8 +327,9 @@ pub struct SearchOptions {
     #[arg(long, value_name = "TEXT", help_heading = "Search")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub ignore_error: Vec<String>,
-    /// A file with NAME=VALUE lines for the environment of all commands. The test's own variables
-    /// and --env take precedence. Can be repeated.
+    /// A file with variables for all commands, in the syntax of Compose's `env_file`, except that
+    /// `$NAME` and `$$` are plain text. Your shell, the test's own variables and --env take
+    /// precedence. Can be repeated.
     #[arg(long, value_name = "FILE", help_heading = "Configuration")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub env_file: Vec<String>,
