@@ -8,6 +8,7 @@
 //! This crate is internal. Use the `sim` command.
 
 mod container;
+mod descriptors;
 mod error;
 mod proc_net;
 mod router;
@@ -27,6 +28,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 pub use container::{Contained, Container, Mount, Step};
+pub use descriptors::close_files_on_exec;
 pub use error::Unavailable;
 #[doc(hidden)]
 pub use proc_net::parse_proc_address;

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirEntry};
 use std::io::{self, BufRead as _, BufReader};
 use std::net::SocketAddr;
-use std::os::unix::fs::{DirEntryExt as _, PermissionsExt as _};
+use std::os::unix::fs::{DirEntryExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use nix::unistd::Pid;
+use nix::unistd::{Pid, User};
 use seedlog_clock::{Clock, FindSibling, Observer};
 use seedlog_isolation::parse_proc_address;
 use seedlog_stores::lock_spawning;
@@ -31,6 +31,8 @@ const TICK_MILLIS: u64 = 10;
 const TCP_ESTABLISHED: &str = "01";
 const TCP_SYN_SENT: &str = "02";
 const TCP_LISTEN: &str = "0A";
+/// The flags of a listening socket in `/proc/net/unix`.
+const UNIX_LISTEN: &str = "00010000";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProcessTag(u64);
@@ -254,31 +256,64 @@ fn own_prefix() -> u64 {
     1_000_000 + u64::from(std::process::id())
 }
 
-/// A server on this machine.
-pub struct LocalServer {
-    /// It is empty for a process of another user.
-    pub program: String,
+/// The process that listens on a socket of this machine.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub enum Listener {
+    /// This process, or one of its commands.
+    Own,
+    /// For a process of another user, `program` is the name of that user, such as `postgres`.
+    Other { program: String },
 }
 
-/// Returns the server at a port, unless it is this process or one of its commands.
-pub fn other_server(port: u16) -> Option<LocalServer> {
-    let listener =
-        || all_sockets(&[TCP_LISTEN]).into_iter().find(|socket| socket.local.port() == port);
-    let inode = listener()?.inode;
-    let others = entries("/proc").filter_map(|entry| number_of(&entry).map(Pid::from_raw));
-    let mut ids = [Pid::this()].into_iter().chain(others);
-    let Some(owner) = ids.find(|id| socket_inodes(Process::read(*id).as_slice()).contains(&inode))
-    else {
-        return (listener()?.inode == inode).then(|| LocalServer { program: String::new() });
+impl Listener {
+    /// Finds the process that has a socket, among those that this user may examine.
+    fn of(inode: u32) -> Option<Listener> {
+        let others = entries("/proc").filter_map(|entry| number_of(&entry).map(Pid::from_raw));
+        let mut ids = [Pid::this()].into_iter().chain(others);
+        let owner = ids.find(|id| socket_inodes(Process::read(*id).as_slice()).contains(&inode))?;
+        let is_command =
+            ProcessTag::of(owner).is_some_and(|tag| tag.0 / MAX_TAGS / MAX_SALT == own_prefix());
+        if owner == Pid::this() || is_command {
+            return Some(Listener::Own);
+        }
+        Some(Listener::Other { program: Process::read(owner)?.program()? })
+    }
+
+    fn of_user(id: u32) -> Listener {
+        let user = User::from_uid(id.into()).ok().flatten();
+        Listener::Other { program: user.map(|user| user.name).unwrap_or_default() }
+    }
+}
+
+pub fn tcp_listener(port: u16) -> Option<Listener> {
+    let find = || all_sockets(&[TCP_LISTEN]).into_iter().find(|socket| socket.local.port() == port);
+    let Socket { inode, user, .. } = find()?;
+    // A socket also has no process if it was closed during the search.
+    Listener::of(inode).or_else(|| (find()?.inode == inode).then(|| Listener::of_user(user)))
+}
+
+/// A relative path may stand for several sockets. It is the test's own only if all of them are.
+pub fn unix_listener(path: &Path) -> Option<Listener> {
+    let may_be_same = |bound: &Path| {
+        if path.is_relative() || bound.is_relative() {
+            return path.file_name() == bound.file_name();
+        }
+        path.canonicalize().is_ok_and(|path| bound.canonicalize().is_ok_and(|bound| bound == path))
     };
-    let is_command =
-        ProcessTag::of(owner).is_some_and(|tag| tag.0 / MAX_TAGS / MAX_SALT == own_prefix());
-    let program = Process::read(owner)?.program()?;
-    (owner != Pid::this() && !is_command).then_some(LocalServer { program })
+    let table = fs::read("/proc/net/unix").ok()?;
+    let table = String::from_utf8_lossy(&table);
+    let inodes = table.lines().filter_map(|line| {
+        let fields = Vec::from_iter(line.split_whitespace());
+        let [_, _, _, UNIX_LISTEN, _, _, inode, ref bound @ ..] = fields[..] else { return None };
+        inode.parse().ok().filter(|_| may_be_same(Path::new(&bound.join(" "))))
+    });
+    let of_owner = || Listener::of_user(path.metadata().map_or(0, |file| file.uid()));
+    inodes.map(|inode| Listener::of(inode).unwrap_or_else(of_owner)).max()
 }
 
 struct Socket {
     inode: u32,
+    user: u32,
     local: SocketAddr,
     remote: SocketAddr,
 }
@@ -312,13 +347,14 @@ fn all_sockets(states: &[&str]) -> Vec<Socket> {
             let fields: Vec<&str> = line.split_whitespace().collect();
             if states == [TCP_LISTEN] && fields.get(3) != Some(&TCP_LISTEN) {
                 break;
-            } else if let [_, local, remote, state, _, _, _, _, _, inode, ..] = fields[..]
+            } else if let [_, local, remote, state, _, _, _, user, _, inode, ..] = fields[..]
                 && let Ok(inode) = inode.parse()
+                && let Ok(user) = user.parse()
                 && states.contains(&state)
                 && let Some(local) = parse_proc_address(local)
                 && let Some(remote) = parse_proc_address(remote)
             {
-                sockets.push(Socket { inode, local, remote });
+                sockets.push(Socket { inode, user, local, remote });
             }
         }
     }

@@ -2,12 +2,16 @@
 
 use std::io::{self, BufRead as _, BufReader, PipeWriter, Read as _, Write as _};
 use std::process::Command;
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use super::environment::REGISTRY_VARIABLES;
-use super::{COMMAND_TIMEOUT, Launch, Log, POLL_INTERVAL, ProcessError, Workspace};
+use super::{
+    COMMAND_TIMEOUT, Client, Gate, KnownServers, Log, POLL_INTERVAL, Policy, ProcessError, Refusal,
+    Scope, Workspace,
+};
 use crate::shell;
 use crate::spec::Test;
 
@@ -29,6 +33,10 @@ pub enum DialogError {
     LongLine,
     #[error("it was interrupted")]
     Interrupted,
+    #[error(transparent)]
+    Refused(Box<Refusal>),
+    #[error("{failure}; {refusal}")]
+    AfterRefusal { failure: Box<DialogError>, refusal: Box<Refusal> },
 }
 
 /// Dropping it closes the input of the command. The workspace kills what remains.
@@ -36,6 +44,7 @@ pub struct Dialog {
     stdin: PipeWriter,
     lines: Receiver<String>,
     log: Log,
+    gate: Arc<Gate>,
     timeout: Duration,
     /// After a failure, a response could belong to an earlier request.
     failure: Option<DialogError>,
@@ -57,15 +66,9 @@ impl Workspace {
             Ok(())
         };
         let value_of = |name: &str| (name == "registry").then(|| registry.to_owned());
-        let launch = Launch {
-            words: &[shell::fill(command, true, &value_of)],
-            is_script: true,
-            captures: true,
-            directory: &test.directory,
-            parameters: None,
-            prepare,
-        };
-        let mut group = self.start(&launch, test)?;
+        let gate = Gate::new(Some(Policy::new(test, self, KnownServers::default()).into()));
+        let scope = Scope::Generator { observer: gate.observer(Client::Generator), prepare };
+        let mut group = self.start_shell(&shell::fill(command, true, &value_of), test, scope)?;
         let mut stdout = BufReader::new(group.take_stdout());
         let (sender, lines) = mpsc::sync_channel(1);
         thread::spawn(move || {
@@ -80,7 +83,15 @@ impl Workspace {
         // It has to outlive this borrow of the workspace.
         std::mem::forget(group);
         let is_interrupted = self.is_interrupted;
-        Ok(Dialog { stdin, lines, log, timeout: START_TIMEOUT, failure: None, is_interrupted })
+        Ok(Dialog {
+            stdin,
+            lines,
+            log,
+            gate,
+            timeout: START_TIMEOUT,
+            failure: None,
+            is_interrupted,
+        })
     }
 }
 
@@ -93,6 +104,13 @@ impl Dialog {
         // If it has ended, the read shows that.
         let _ = self.stdin.write_all(format!("{line}\n").as_bytes());
         let response = if has_extra_line { Err(DialogError::ExtraLine) } else { self.receive() };
+        let refusal = self.gate.refusals().into_iter().min_by_key(|refusal| refusal.is_optional);
+        let response = match refusal.map(Box::new) {
+            Some(refusal) if refusal.is_optional => response
+                .map_err(|failure| DialogError::AfterRefusal { failure: failure.into(), refusal }),
+            Some(refusal) => Err(DialogError::Refused(refusal)),
+            None => response,
+        };
         self.timeout = COMMAND_TIMEOUT;
         self.failure = response.as_ref().err().cloned();
         response

@@ -105,6 +105,11 @@ impl<'a> Group<'a> {
         Process::read(self.id()).filter(|_| !self.is_reaped)
     }
 
+    /// Returns whether a tracer sees all its connections.
+    pub fn is_traced(&self) -> bool {
+        self.clock.is_traced() && self.clock.unsupported().is_none()
+    }
+
     fn id(&self) -> Pid {
         Pid::from_raw(self.child.id().cast_signed())
     }

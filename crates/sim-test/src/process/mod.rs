@@ -1,4 +1,7 @@
 //! Runs commands in their own process groups, keeps their output, and leaves nothing behind.
+//!
+//! `Workspace::start` starts every command of the user. A `gate` sees its connections, and applies
+//! the `policy` for other servers.
 
 mod addresses;
 mod descendants;
@@ -6,11 +9,14 @@ mod dialog;
 mod dump;
 mod environment;
 mod error;
+mod gate;
 mod group;
 mod input_errors;
 mod log;
 mod overlay;
+mod policy;
 pub mod port;
+mod refusal;
 mod socket_thread;
 mod sockets;
 mod stop_signal;
@@ -24,7 +30,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -32,18 +38,21 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 pub use seedlog_clock::lock;
+use seedlog_clock::{Clock, Observer};
 use tokio::signal::unix::{SignalKind, signal};
 
-pub use self::addresses::{Endpoint, Host};
 use self::descendants::Tracker;
-pub use self::descendants::{is_internal_file, other_server};
+pub use self::descendants::is_internal_file;
 pub use self::dialog::{Dialog, DialogError};
 pub use self::environment::{InImage, Parameters, preset_variables};
 use self::error::CommandFailure;
 pub use self::error::ProcessError;
+pub use self::gate::{Gate, real_clock};
 pub use self::group::Group;
 pub use self::input_errors::InputErrors;
 pub use self::log::Log;
+pub use self::policy::{Decision, KnownServers, Policy};
+pub use self::refusal::{Bypass, Client, Exposure, Refusal};
 pub use self::socket_thread::SocketThread;
 pub use self::sockets::{Peer, SocketWatcher, client_user};
 pub use self::user_postgres::{DirectAddress, UserPostgres, inherited_variables};
@@ -89,9 +98,41 @@ struct Launch<'a> {
     /// Whether stdout is kept apart from the log.
     captures: bool,
     directory: &'a Path,
-    parameters: Option<&'a Parameters>,
-    /// Adds to a command that has no parameters.
-    prepare: &'a dyn Fn(&mut Command) -> io::Result<()>,
+    scope: Scope<'a>,
+}
+
+/// What gives a command its environment, and limits its connections.
+enum Scope<'a> {
+    Trial(&'a Parameters),
+    /// It builds records for all trials.
+    Generator {
+        observer: Arc<dyn Observer>,
+        prepare: &'a dyn Fn(&mut Command) -> io::Result<()>,
+    },
+    /// `--input-command` exists to read samples from the user's servers, so it has no limits.
+    Samples,
+}
+
+impl Scope<'_> {
+    const fn parameters(&self) -> Option<&Parameters> {
+        if let Scope::Trial(parameters) = self { Some(parameters) } else { None }
+    }
+
+    fn clock(&self) -> Clock {
+        match self {
+            Scope::Trial(parameters) => parameters.clock.clone(),
+            Scope::Generator { .. } => real_clock(),
+            Scope::Samples => Clock::real(),
+        }
+    }
+
+    fn observer(&self) -> Option<Arc<dyn Observer>> {
+        match self {
+            Scope::Trial(parameters) => parameters.observer.clone(),
+            Scope::Generator { observer, .. } => Some(observer.clone()),
+            Scope::Samples => None,
+        }
+    }
 }
 
 /// A shell command of a trial, other than the application.
@@ -106,7 +147,7 @@ impl<'a> Script<'a> {
     /// Starts the command. [`Group::output`] returns its stdout.
     pub fn start(&self) -> Result<Group<'a>, ProcessError> {
         let mut group =
-            self.workspace.start_shell(self.command, self.test, Some(&self.parameters))?;
+            self.workspace.start_shell(self.command, self.test, Scope::Trial(&self.parameters))?;
         group.capture(MAX_STDOUT);
         Ok(group)
     }
@@ -118,8 +159,7 @@ impl<'a> Script<'a> {
             is_script: true,
             captures: false,
             directory: &self.test.directory,
-            parameters: Some(&self.parameters),
-            prepare: &|_| Ok(()),
+            scope: Scope::Trial(&self.parameters),
         };
         self.workspace.start(&launch, self.test)
     }
@@ -135,6 +175,7 @@ pub struct ParsedOutput<T> {
 impl Workspace {
     pub fn new(is_interrupted: fn() -> bool) -> Result<Workspace, ProcessError> {
         raise_file_limit();
+        seedlog_isolation::close_files_on_exec();
         let nanos = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
         let directory =
             std::env::temp_dir().join(format!("seedlog-{}-{nanos}", std::process::id()));
@@ -175,35 +216,29 @@ impl Workspace {
             None => overlay::working_directory(test, parameters)?,
         };
         let is_script = parameters.image.is_none() && shell::is_script(words, directory);
-        let parameters = Some(parameters);
-        let prepare = &|_: &mut Command| Ok(());
-        self.start(
-            &Launch { words, is_script, captures: false, directory, parameters, prepare },
-            test,
-        )
+        let scope = Scope::Trial(parameters);
+        self.start(&Launch { words, is_script, captures: false, directory, scope }, test)
     }
 
     fn start_shell(
         &self,
         command: &str,
         test: &Test,
-        parameters: Option<&Parameters>,
+        scope: Scope<'_>,
     ) -> Result<Group<'_>, ProcessError> {
         let words = &[command.to_owned()];
         let directory = &test.directory;
-        let prepare = &|_: &mut Command| Ok(());
-        let launch =
-            Launch { words, is_script: true, captures: true, directory, parameters, prepare };
-        self.start(&launch, test)
+        self.start(&Launch { words, is_script: true, captures: true, directory, scope }, test)
     }
 
     fn start(&self, launch: &Launch<'_>, test: &Test) -> Result<Group<'_>, ProcessError> {
-        let value_of = |name: &str| match launch.parameters {
+        let parameters = launch.scope.parameters();
+        let value_of = |name: &str| match parameters {
             Some(parameters) => parameters.value_of(name),
             None => shell::variable(name),
         };
         let fill = |word: &str| shell::fill(word, launch.is_script, &value_of);
-        let image = launch.parameters.and_then(|parameters| parameters.image.as_ref());
+        let image = parameters.and_then(|parameters| parameters.image.as_ref());
         let mut words = Vec::new();
         if launch.is_script {
             words.extend(["/bin/sh".to_owned(), "-c".to_owned()]);
@@ -222,19 +257,20 @@ impl Workspace {
         if test.dumps_threads {
             dump::prepare(&mut command);
         }
-        if let Some(parameters) = launch.parameters {
+        if let Some(parameters) = parameters {
             parameters.export(&mut command, test)?;
         }
-        let clock =
-            launch.parameters.map(|parameters| parameters.clock.clone()).unwrap_or_default();
-        let observer = launch.parameters.and_then(|parameters| parameters.observer.clone());
+        let clock = launch.scope.clock();
+        let observer = launch.scope.observer();
         let mut contained = None;
         let spawn = || -> io::Result<_> {
-            (launch.prepare)(&mut command)?;
-            if let Some(path) = launch.parameters.and_then(|it| it.stdin.as_ref()) {
+            if let Scope::Generator { prepare, .. } = &launch.scope {
+                prepare(&mut command)?;
+            }
+            if let Some(path) = parameters.and_then(|it| it.stdin.as_ref()) {
                 command.stdin(std::fs::File::open(path)?);
             }
-            if let Some(parameters) = launch.parameters.filter(|_| test.options.isolate) {
+            if let Some(parameters) = parameters.filter(|_| test.options.isolate) {
                 let network = parameters.network.as_ref().expect("an isolated trial has networks");
                 match image {
                     Some(image) => {
@@ -273,7 +309,7 @@ impl Workspace {
         test: &Test,
         read: impl FnOnce(&mut ChildStdout) -> ParsedOutput<T> + Send + 'static,
     ) -> Result<T, ProcessError> {
-        let mut group = self.start_shell(command, test, None)?;
+        let mut group = self.start_shell(command, test, Scope::Samples)?;
         let mut stdout = group.take_stdout();
         let mut reader = Some(thread::spawn(move || read(&mut stdout)));
         let mut reading = None;

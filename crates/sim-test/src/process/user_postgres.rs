@@ -183,6 +183,11 @@ impl UserPostgres {
         if test.options.isolate && self.private.is_some() {
             return Ok(());
         }
+        self.check_text("--setup", test.options.setup.as_deref().unwrap_or_default())?;
+        for (number, step) in (1..).zip(&test.options.step) {
+            let command = step.command.as_deref().unwrap_or_default();
+            self.check_text(&format!("command of step {number}"), command)?;
+        }
         self.check_text("--reset", test.spec.reset.as_deref().unwrap_or_default())?;
         self.check_text("--check", test.spec.check.as_deref().unwrap_or_default())?;
         self.check_text("--send-command", test.spec.send_command.as_deref().unwrap_or_default())?;

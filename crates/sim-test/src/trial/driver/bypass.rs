@@ -1,5 +1,5 @@
 //! Stops the test if a command connects to a server of the user without the proxy. It samples the
-//! sockets of the commands that do not pass the `gate`.
+//! sockets of the commands that are not traced.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,18 +9,16 @@ use seedlog_clock::Clock;
 
 use super::Context;
 use super::instances::{Instances, SAMPLE_INTERVAL, Throttle};
-use super::policy::Policy;
 use crate::instance::Instance;
-use crate::process::{Group, SocketWatcher, lock};
-use crate::trial::error::{Bypass, Client};
+use crate::process::{Bypass, Client, Decision, Exposure, Group, Policy, SocketWatcher, lock};
 
 /// The time between two looks for new sockets. An application that connects for each record shows
 /// that without faults, so those runs look much more often.
 const NORMAL_INTERVAL: Duration = Duration::from_millis(1);
 const FAULT_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The commands other than the application that are running, by their options.
-pub type Scripts<'a> = BTreeMap<&'static str, &'a Group<'a>>;
+/// The commands other than the application that are running.
+pub type Scripts<'a> = BTreeMap<Client, &'a Group<'a>>;
 
 pub struct Guard<'a> {
     context: &'a Context<'a>,
@@ -75,33 +73,33 @@ impl<'a> Guard<'a> {
     }
 
     fn check_new(&mut self, instances: &Instances<'_>) -> Result<(), Bypass> {
-        if instances.gate.is_traced {
+        if instances.is_traced() {
             return Ok(());
         }
         for (instance, group) in instances.groups() {
             for peer in self.watchers.entry(instance.clone()).or_default().new_peers(group) {
                 if let Some(server) = self.policy.user_server(&peer) {
-                    let client = Client::Application {
-                        process: instance.process().into(),
-                        had_inputs: lock(self.context.first_write).is_some(),
-                    };
-                    return Err(Bypass { server, client, peer });
+                    let client = Client::Application(instance.process().into());
+                    let had_inputs = lock(self.context.first_write).is_some();
+                    let exposure = if had_inputs { Exposure::Inputs } else { Exposure::Startup };
+                    return Err(Bypass { server, client, peer, exposure });
                 }
             }
         }
         Ok(())
     }
 
-    /// Scripts may use the servers of `--tcp` and `--http` directly.
     fn check_scripts(&self, scripts: &Scripts<'_>) -> Result<(), Bypass> {
-        if self.context.stores.is_empty() {
-            return Ok(());
-        }
-        for (option, group) in scripts {
+        for (client, group) in scripts {
             // Their processes end quickly, so each look lists them again.
             for peer in SocketWatcher::default().new_peers(group) {
-                if let Some(server) = self.policy.store_at(&peer) {
-                    return Err(Bypass { server, client: Client::Script(option), peer });
+                if let Decision::Bypass(server) = self.policy.decide(&peer, client) {
+                    return Err(Bypass {
+                        server,
+                        client: client.clone(),
+                        peer,
+                        exposure: Exposure::Command,
+                    });
                 }
             }
         }

@@ -12,7 +12,6 @@ use seedlog_isolation::Network;
 
 use super::Context;
 use super::containers::Containers;
-use super::gate::Gate;
 use super::networks::listening_ports;
 use super::router::{TrialRouter, brokers};
 use crate::cluster::Cluster;
@@ -20,7 +19,7 @@ use crate::dependency::Proxies;
 use crate::files::{self, Root};
 use crate::history::{ErrorCounts, History, WrittenFile};
 use crate::instance::Instance;
-use crate::process::{Group, InputErrors, Log, Parameters, lock, port};
+use crate::process::{Client, Gate, Group, InputErrors, Log, Parameters, lock, port};
 use crate::trial::error::{Fatal, Stall};
 use crate::trial::machine::{Event, Port, Probe};
 use crate::trial::record::{Note, Observations};
@@ -130,6 +129,10 @@ impl<'a> Instances<'a> {
         }
     }
 
+    pub const fn is_traced(&self) -> bool {
+        self.parameters.clock.is_traced()
+    }
+
     pub fn groups(&self) -> impl Iterator<Item = (&Instance, &Group<'a>)> {
         self.running.iter().map(|(instance, running)| (instance, &running.group))
     }
@@ -156,7 +159,7 @@ impl<'a> Instances<'a> {
             bootstrap,
             dependencies: proxies.listen(Some(&instance)).map_err(Fatal::Dependency)?,
             instance: Some(number),
-            observer: Some(self.gate.observer(instance.process())),
+            observer: Some(self.gate.observer(Client::Application(instance.process().into()))),
             http_port: Some(http_port),
             ..self.parameters.clone()
         };
@@ -284,7 +287,8 @@ impl<'a> Instances<'a> {
     pub fn record_connections(&mut self, history: &mut History) -> Result<(), Fatal> {
         self.containers.check()?;
         let Some(TrialRouter { networks, .. }) = &self.router else {
-            return Ok(self.gate.record(history)?);
+            self.gate.record(history);
+            return Ok(self.gate.check()?);
         };
         // The refused address may be that of a process which has started since.
         if history.has_refused_connection() {
@@ -337,7 +341,7 @@ impl<'a> Instances<'a> {
         let mut paths = lock(&self.gate.files).clone();
         paths.extend(self.observations.files.iter().cloned());
         paths.extend(self.containers.written_files(&self.parameters));
-        if !self.gate.is_traced {
+        if !self.is_traced() {
             paths.extend(files::files_in(&self.parameters.directory));
         }
         paths

@@ -1,16 +1,15 @@
 //! Connects a trial to its cluster, its proxies and its `instances`, and watches for a `bypass`.
 //! With the simulated clock, `skipping` serves them. With `--isolate`, they run in private
-//! `networks`, each of which has a `router`. Otherwise a `gate` applies the `policy` for other
-//! servers. `setup` runs the commands that precede the application, and `containers` has the
-//! files of those that run in images.
+//! `networks`, each of which has a `router`. `commands` prepares the scripts of a trial,
+//! `setup` runs those that precede the application, and `containers` has the files of those that
+//! run in images.
 
 mod bypass;
+mod commands;
 mod containers;
-mod gate;
 mod instances;
 mod liveness;
 mod networks;
-mod policy;
 mod router;
 mod setup;
 mod skipping;
@@ -30,11 +29,10 @@ use seedlog_supervisor::copy_tree;
 use tracing::{info, info_span};
 
 use self::bypass::{Guard, Scripts};
-use self::gate::Gate;
+use self::commands::Commands;
 use self::instances::Instances;
 use self::liveness::Prober;
 use self::networks::Networks;
-use self::policy::{Policy, is_same_server};
 use self::router::{TrialRouter, brokers};
 use self::setup::Preparation;
 pub use self::setup::run_setup;
@@ -49,11 +47,14 @@ use crate::files::OutputFiles;
 use crate::history::History;
 use crate::inputs::Inputs;
 use crate::obstacle::failed_login;
-use crate::process::{Parameters, Peer, Script, SocketThread, UserPostgres, Workspace, lock};
+use crate::process::{
+    Client, Gate, KnownServers, Parameters, Peer, Policy, SocketThread, UserPostgres, Workspace,
+    lock, real_clock,
+};
 use crate::queries::{Checker, KnownColumns, Occasion};
 use crate::sink::{Sink, write_inputs};
-use crate::source::{CommandSource, HttpSource, Source, StepRunner, TopicSource};
-use crate::spec::{Test, Transport};
+use crate::source::{Source, StepRunner};
+use crate::spec::Test;
 use crate::undecided::UndecidedReason;
 
 /// The longest time between two looks at the processes and the logs.
@@ -68,15 +69,12 @@ const SIMULATED_STAGGER: Duration = Duration::from_secs(3 * 3_600 + 7 * 60 + 11)
 /// The time in which the listeners of a cluster close.
 const CLOSE_TIME: Duration = Duration::from_millis(50);
 
-/// Set to 0, it keeps a test with the real clock from tracing the application.
-const TRACE_VARIABLE: &str = "SEEDLOG_TRACE";
-
 /// What the trials of a test tell each other and the search, also across a change of the clock.
 #[derive(Default)]
 pub struct Shared {
     finished: AtomicUsize,
     known_columns: KnownColumns,
-    /// The servers that `--check` connects to. The application may use them too.
+    /// The servers whose content `--check` judges. Every command may use them.
     checked_servers: Mutex<Vec<Peer>>,
     /// The distinct lines to show while trials run.
     pub warnings: Mutex<Vec<String>>,
@@ -136,55 +134,22 @@ impl<'a> Context<'a> {
         if self.clock.is_simulated() {
             return Ok(Clock::simulated()?);
         }
-        let may_trace =
-            self.may_trace && std::env::var_os(TRACE_VARIABLE).is_none_or(|value| value != "0");
-        Ok(may_trace.then(Clock::traced).and_then(Result::ok).unwrap_or_default())
+        Ok(if self.may_trace { real_clock() } else { Clock::real() })
     }
 
     fn staggers_clocks(&self) -> bool {
         self.clock.is_simulated() && self.inputs.is_fixed && self.test.outside_servers().is_empty()
     }
 
-    fn script(
-        &self,
-        command: &'a str,
-        parameters: &Parameters,
-        clock: Clock,
-        router: Option<&TrialRouter>,
-    ) -> Result<Script<'a>, Fatal> {
-        let network = router.map(|router| router.clone().into_network(&clock)).transpose()?;
-        let parameters = Parameters { clock, network, ..parameters.clone() };
-        Ok(Script { test: self.test, workspace: self.workspace, command, parameters })
-    }
-
-    fn source(
-        &self,
-        parameters: &Parameters,
-        router: Option<&TrialRouter>,
-    ) -> Result<Box<dyn Source + 'a>, Fatal> {
-        let clock = &parameters.clock;
-        Ok(match &self.test.transport {
-            _ if self.test.has_steps() => Box::new(TopicSource),
-            Transport::Kafka => Box::new(TopicSource),
-            Transport::Http { method, .. } => {
-                let connector = router.map(TrialRouter::connector);
-                Box::new(HttpSource::new(self.inputs, method, clock, connector))
-            }
-            Transport::Command(command) => Box::new(CommandSource::new(
-                self.script(command, parameters, clock.clone(), router)?,
-                self.inputs,
-            )),
-        })
-    }
-
-    fn sink(
-        &self,
-        parameters: &Parameters,
-        router: Option<&TrialRouter>,
-    ) -> Result<Option<Sink<'a>>, Fatal> {
-        let Some(check) = &self.test.spec.check else { return Ok(None) };
-        let script = self.script(check, parameters, Clock::real(), router)?;
-        Ok(Some(Sink { script, inputs: self.inputs, running: None }))
+    fn policy(&self) -> Policy {
+        let brokers =
+            self.kafka.iter().flat_map(|kafka| kafka.brokers.values().chain(&kafka.bootstrap));
+        let known = KnownServers {
+            brokers: brokers.copied().collect(),
+            postgres: self.user_postgres.clone(),
+            checked: lock(&self.shared.checked_servers).clone(),
+        };
+        Policy::new(self.test, self.workspace, known)
     }
 }
 
@@ -218,6 +183,7 @@ struct Driver<'a> {
     prober: Prober,
     preparation: Option<Preparation<'a>>,
     instances: Instances<'a>,
+    commands: Commands<'a>,
     source: Box<dyn Source + 'a>,
     steps: Option<StepRunner<'a>>,
     checker: Option<Checker<'a>>,
@@ -246,8 +212,11 @@ pub fn drive(
 fn with_tls_restart<T>(test: &Test, run: impl Fn() -> Result<T, Fatal>) -> Result<T, Fatal> {
     let used_tls = test.tls.is_used();
     let result = run();
-    let is_harmful = matches!(result, Err(Fatal::Bypass(_) | Fatal::Unsafe(_)));
-    if !used_tls && test.tls.is_used() && !is_harmful { run() } else { result }
+    if !used_tls && test.tls.is_used() && !is_harmful(&result) { run() } else { result }
+}
+
+const fn is_harmful<T>(result: &Result<T, Fatal>) -> bool {
+    matches!(result, Err(Fatal::Bypass(_) | Fatal::Unsafe(_)))
 }
 
 fn drive_once(
@@ -280,17 +249,22 @@ fn drive_once(
     );
     let mut driver = Driver::new(context, caller, clock, trial, &root, recording.clone())?;
     let stop = driver.run().err();
-    let is_declared_by_check = driver.trial.job().is_none() && driver.check_uses_refused_servers();
-    let mut finished = driver.finish(stop)?;
-    info!(end = %context.test.redact(&format!("{:?}", finished.end)), "the trial ends");
+    let is_declared_by_check = driver.trial.job().is_none() && driver.declare_checked_servers();
+    let refusals = driver.finish_refusals(stop.as_ref());
+    let result = driver.finish(stop);
     let _ = seedlog_image::remove(&root);
     // The next trial needs the same ports.
     if context.test.spec.port.is_some() {
         std::thread::sleep(CLOSE_TIME);
     }
-    if is_declared_by_check {
-        return drive_once(context, purpose, caller);
+    if !is_harmful(&result) {
+        if is_declared_by_check {
+            return drive_once(context, purpose, caller);
+        }
+        refusals?;
     }
+    let mut finished = result?;
+    info!(end = %context.test.redact(&format!("{:?}", finished.end)), "the trial ends");
     warn_of_servers(context, &finished.history);
     finished.id = context.shared.finished.fetch_add(1, Ordering::Relaxed);
     if let Some(recorder) = &context.test.recorder
@@ -379,17 +353,13 @@ impl<'a> Driver<'a> {
             registry: registry.clone(),
             proxies: proxies.addresses(None),
         });
-        let policy = Arc::new(Policy::new(context));
-        let gate = Gate::new(&clock, router.is_none().then(|| policy.clone()));
-        let script = test
-            .has_steps()
-            .then(|| context.script("", &parameters, clock.clone(), router.as_ref()))
-            .transpose()?;
-        let connector = router.as_ref().map(TrialRouter::connector);
+        let policy = Arc::new(context.policy());
+        let gate = Gate::new(router.is_none().then(|| policy.clone()));
+        let instances = Instances::new(context, parameters.clone(), router.clone(), gate.clone());
+        let commands = Commands { context, parameters: parameters.clone(), router, gate };
         Ok(Driver {
             context,
-            steps: script
-                .map(|script| StepRunner::new(script, inputs, connector, trial.job().is_some())),
+            steps: commands.steps(trial.job().is_some())?,
             checker: None,
             caller,
             deadline: Some(Instant::ZERO),
@@ -399,9 +369,10 @@ impl<'a> Driver<'a> {
             preparation: None,
             files: OutputFiles::of(test, &parameters, &inputs.finder),
             prober: Prober::default(),
-            source: context.source(&parameters, router.as_ref())?,
-            sink: context.sink(&parameters, router.as_ref())?,
-            instances: Instances::new(context, parameters.clone(), router, gate),
+            source: commands.source()?,
+            sink: commands.sink()?,
+            instances,
+            commands,
             trial,
             parameters,
             cluster,
@@ -441,28 +412,19 @@ impl<'a> Driver<'a> {
         Ok(())
     }
 
-    /// Returns whether servers were refused, and `--check` connects to all of them. Later trials
-    /// may then use them.
-    fn check_uses_refused_servers(&self) -> bool {
-        let refused = self.instances.gate.undeclared();
-        let sink = self.sink.as_ref().filter(|_| !refused.is_empty());
-        let Some(servers) = sink.and_then(|sink| gate::servers_of(&sink.script)) else {
-            return false;
-        };
-        lock(&self.context.shared.checked_servers).extend_from_slice(&servers);
-        refused.iter().all(|peer| servers.iter().any(|server| is_same_server(server, peer)))
-    }
-
     /// Looks for connections that bypass a proxy. Returns the real time until the next look.
     fn poll_guard(&mut self) -> Result<Duration, Fatal> {
         let mut scripts = Scripts::new();
-        scripts.extend(self.preparation.as_ref().map(|command| (command.option, &command.group)));
-        let check = self.sink.as_ref().and_then(|sink| sink.running.as_ref());
-        scripts.extend(check.map(|(_, group)| ("--check", group)));
-        scripts.extend(self.source.command().map(|group| ("--send-command", group)));
         scripts.extend(
-            self.steps.iter().flat_map(StepRunner::commands).map(|group| ("a step", group)),
+            self.preparation.as_ref().map(|command| (command.client.clone(), &command.group)),
         );
+        let check = self.sink.as_ref().and_then(|sink| sink.running.as_ref());
+        scripts.extend(check.map(|(_, group)| (Client::Check, group)));
+        scripts.extend(self.source.command().map(|group| (Client::Send, group)));
+        scripts.extend(
+            self.steps.iter().flat_map(StepRunner::commands).map(|group| (Client::Step, group)),
+        );
+        scripts.retain(|_, group| !group.is_traced());
         if scripts.is_empty() && self.clock.is_traced() {
             return Ok(Duration::MAX);
         }
@@ -491,6 +453,7 @@ impl<'a> Driver<'a> {
 
     /// Adds the new records, rows and responses to the history.
     fn record(&mut self) -> Result<(), Stop> {
+        self.poll_refusals()?;
         let history = self.trial.history_mut();
         self.cluster.read(history).map_err(Stall::from)?;
         self.cluster.check().map_err(Fatal::Cluster)?;
@@ -500,7 +463,7 @@ impl<'a> Driver<'a> {
         history.has_outside_server |= !self.clock.outside_servers().is_empty();
         if self.trial.job().is_some() {
             warn_of_servers(self.context, self.trial.history());
-        } else if !self.instances.gate.undeclared().is_empty() {
+        } else if self.commands.gate.has_refused_application() {
             return Err(Stall::NoProgress.into());
         }
         self.poll_queries()?;
@@ -568,7 +531,7 @@ impl<'a> Driver<'a> {
         match action {
             Action::Reset => {
                 let command = self.context.test.spec.reset.as_deref().unwrap_or_default();
-                self.start_preparation("--reset", command)?;
+                self.start_preparation(Client::Reset, command)?;
             }
             Action::Start { instance, number, is_upgraded } => {
                 self.instances.start(

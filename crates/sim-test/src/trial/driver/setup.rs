@@ -8,12 +8,11 @@ use seedlog_stores::TrialStore;
 use super::{Caller, Context, Driver, POLL_INTERVAL, with_tls_restart};
 use crate::cluster::ClusterError;
 use crate::history::describe_duration;
-use crate::process::{Group, Script, SocketThread, describe};
+use crate::process::{Client, Group, Script, SocketThread, describe};
 use crate::spec::{Fixtures, SetupJob, StoredTopic};
 use crate::trial::error::{Fatal, Stop};
 use crate::trial::machine::{Purpose, Setup, Trial};
 
-const OPTION: &str = "--setup";
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the last records of the command may take to be replicated.
 const REPLICATION_TIME: Duration = Duration::from_secs(10);
@@ -21,7 +20,7 @@ const REPLICATION_TIME: Duration = Duration::from_secs(10);
 const MAX_RECORDS: usize = 10_000;
 
 pub struct Preparation<'a> {
-    pub option: &'static str,
+    pub client: Client,
     pub group: Group<'a>,
     started: RealInstant,
     /// It keeps the private network of the command.
@@ -36,48 +35,48 @@ pub struct SetupResult {
 }
 
 fn failure(reason: impl Into<String>) -> Fatal {
-    Fatal::Preparation { option: OPTION, reason: reason.into() }
+    Fatal::Preparation { client: Client::Setup, reason: reason.into() }
 }
 
 impl<'a> Driver<'a> {
     pub(super) fn start_preparation(
         &mut self,
-        option: &'static str,
+        client: Client,
         command: &'a str,
     ) -> Result<(), Fatal> {
-        let router = self.instances.router.as_ref();
-        let script = self.context.script(command, &self.parameters, Clock::real(), router)?;
+        let script = self.commands.script(client.clone(), command)?;
         let group = script.start_with_log()?;
         let started = RealInstant::now();
-        self.preparation = Some(Preparation { option, group, started, _script: script });
+        self.preparation = Some(Preparation { client, group, started, _script: script });
         Ok(())
     }
 
     fn start_job(&mut self, job: &SetupJob) -> Result<(), Fatal> {
         let Context { test, workspace, .. } = *self.context;
-        let router = self.instances.router.as_ref();
-        let mut script = self.context.script("", &self.parameters, Clock::real(), router)?;
+        let mut script = self.commands.script(Client::Setup, "")?;
         let parameters = &mut script.parameters;
         parameters.variables.extend_from_slice(&job.env);
         let owner = job.name.as_str().into();
         parameters.image = self.instances.containers.prepare(&job.name, &owner, parameters)?;
         let group = workspace.start_application(&job.command, test, parameters)?;
         let started = RealInstant::now();
-        self.preparation = Some(Preparation { option: OPTION, group, started, _script: script });
+        self.preparation =
+            Some(Preparation { client: Client::Setup, group, started, _script: script });
         Ok(())
     }
 
     /// Returns whether the command has just succeeded.
     pub(super) fn poll_preparation(&mut self) -> Result<bool, Fatal> {
-        let Some(Preparation { option, group, started, .. }) = &mut self.preparation else {
+        let Some(Preparation { client, group, started, .. }) = &mut self.preparation else {
             return Ok(false);
         };
-        let option = *option;
+        let client = client.clone();
         let timeout = self.context.test.setup_timeout;
         let reason = match group.finish() {
             Some(status) if status.success() => {
                 self.preparation = None;
                 self.proxies.check()?;
+                self.poll_refusals()?;
                 return Ok(true);
             }
             Some(status) => describe(status) + &group.log.cause_suffix(),
@@ -88,16 +87,19 @@ impl<'a> Driver<'a> {
                 group.log.error_suffix()
             ),
         };
+        self.poll_refusals()?;
         let mut reasons = vec![reason];
+        reasons.extend(self.commands.gate.refusals().iter().map(ToString::to_string));
         self.instances.record_connections(self.trial.history_mut())?;
         let refused = self.trial.history().connections.iter().find(|attempt| attempt.is_obstacle());
         reasons.extend(
             refused.map(|attempt| format!("--isolate refused {attempt}; {}", attempt.next_step)),
         );
-        Err(Fatal::Preparation { option, reason: reasons.join("; ") })
+        Err(Fatal::Preparation { client, reason: reasons.join("; ") })
     }
 
     fn serve_briefly(&mut self) -> Result<(), Fatal> {
+        self.poll_refusals()?;
         match self.serve(self.cluster.now() + POLL_INTERVAL) {
             Err(Stop::Fatal(fatal)) => Err(fatal),
             _ if (self.context.workspace.is_interrupted)() => Err(failure("was interrupted")),
@@ -143,7 +145,7 @@ impl<'a> Driver<'a> {
             result?;
         }
         if let Some(command) = &options.setup {
-            self.start_preparation(OPTION, command)?;
+            self.start_preparation(Client::Setup, command)?;
             self.await_preparation("the setup command", progress)?;
         }
         let fixtures = Fixtures {
@@ -159,15 +161,20 @@ impl<'a> Driver<'a> {
 pub fn run_setup(context: &Context<'_>, progress: &dyn Fn(&str)) -> Result<SetupResult, Fatal> {
     let Context { test, inputs, clock, schedule, .. } = *context;
     with_tls_restart(test, || {
-        let sockets = SocketThread::start(&Clock::real());
-        let sockets = sockets.map_err(|source| ClusterError::Runtime { source })?;
-        let _runtime = sockets.enter();
-        let root = context.workspace.directory.join("setup");
-        let _ = std::fs::remove_dir_all(&root);
-        let caller = Caller { is_aborted: &|_| false, next_job: &|_| None, hint: &|_| {} };
-        let trial =
-            Trial::new(Setup { test, inputs, number: 0, clock, schedule }, Purpose::Discovery);
-        let mut driver = Driver::new(context, &caller, Clock::real(), trial, &root, None)?;
-        driver.run_setup(progress)
+        loop {
+            let sockets = SocketThread::start(&Clock::real());
+            let sockets = sockets.map_err(|source| ClusterError::Runtime { source })?;
+            let _runtime = sockets.enter();
+            let root = context.workspace.directory.join("setup");
+            let _ = std::fs::remove_dir_all(&root);
+            let caller = Caller { is_aborted: &|_| false, next_job: &|_| None, hint: &|_| {} };
+            let trial =
+                Trial::new(Setup { test, inputs, number: 0, clock, schedule }, Purpose::Discovery);
+            let mut driver = Driver::new(context, &caller, Clock::real(), trial, &root, None)?;
+            let result = driver.run_setup(progress);
+            if !matches!(result, Err(Fatal::Refusal(_))) || !driver.declare_checked_servers() {
+                return result;
+            }
+        }
     })
 }

@@ -1,18 +1,20 @@
-//! Decides which servers outside the test an application may connect to.
+//! Decides which servers outside the test a command may connect to.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
-use seedlog_stores::{POSTGRES, Product};
+use seedlog_stores::{POSTGRES, PRODUCTS, Product};
 
-use super::Context;
+use super::addresses::{Endpoint, Host};
+use super::descendants::{Listener, tcp_listener, unix_listener};
+use super::refusal::{Client, UserServer, kind_of};
+use super::{Peer, UserPostgres, Workspace, inherited_variables};
 use crate::history::{DirectServer, HostPort};
-use crate::network::{exemption, is_log_socket, is_system_socket};
-use crate::process::{Endpoint, Host, Peer, UserPostgres, inherited_variables, lock, other_server};
+use crate::network::{ServerKind, exemption, is_log_socket, is_system_socket};
 use crate::shell::with_variables;
-use crate::spec::{Backend, Service};
-use crate::trial::error::UserServer;
+use crate::spec::{Backend, Service, Test};
 
+const HTTPS_PORT: u16 = 443;
 const ENGINE_SOCKETS: [&str; 4] = ["docker.sock", "podman.sock", "containerd.sock", "crio.sock"];
 
 #[derive(Clone)]
@@ -26,8 +28,27 @@ pub enum Decision {
     },
     /// It is refused, and has a purpose that is no output.
     Exempt(&'static str),
-    Undeclared,
+    Undeclared {
+        /// The stores of the test of which it may be a second server.
+        possible_stores: Vec<&'static Product>,
+    },
     Bypass(UserServer),
+}
+
+impl Decision {
+    pub const fn allows(&self) -> bool {
+        matches!(self, Decision::Harmless | Decision::Allowed { .. })
+    }
+}
+
+/// What a test has learned about the user's servers since its start.
+#[derive(Default)]
+pub struct KnownServers {
+    /// Those of `--kafka`.
+    pub brokers: Vec<SocketAddr>,
+    pub postgres: UserPostgres,
+    /// The servers whose content `--check` judges.
+    pub checked: Vec<Peer>,
 }
 
 struct Protected {
@@ -42,13 +63,12 @@ impl Protected {
     }
 }
 
-fn protected_servers(context: &Context<'_>) -> Vec<Protected> {
+fn protected_servers(test: &Test, brokers: Vec<SocketAddr>) -> Vec<Protected> {
     let mut all = Vec::new();
-    if let Some(kafka) = context.kafka {
-        let addresses = kafka.brokers.values().chain(&kafka.bootstrap).copied().collect();
-        all.push(Protected { server: UserServer::Kafka, addresses });
+    if !brokers.is_empty() {
+        all.push(Protected { server: UserServer::Kafka, addresses: brokers });
     }
-    for Service { name, backend } in &context.test.services {
+    for Service { name, backend } in &test.services {
         match backend.clone() {
             Backend::Stub => {}
             Backend::Mock { addresses, .. } => {
@@ -65,6 +85,7 @@ fn protected_servers(context: &Context<'_>) -> Vec<Protected> {
 /// Returns whether the name of a program or the scheme of a URL is that of a store.
 fn names_store(text: &str, product: &Product) -> bool {
     let other_names: &[&str] = match product.option {
+        "postgres" => &["postmaster", "pgbouncer", ".s.PGSQL."],
         "redis" => &["valkey", "keydb", "dragonfly"],
         "mysql" => &["mariadb"],
         "mongodb" => &["mongo"],
@@ -84,7 +105,6 @@ pub struct Policy {
     stores: Vec<&'static Product>,
     /// The values of `--ignore-call`.
     waivers: Vec<String>,
-    /// The servers that `--check` connects to.
     checked: Vec<Peer>,
     /// The variables and the arguments that have a URL.
     urls: Vec<String>,
@@ -92,8 +112,7 @@ pub struct Policy {
 }
 
 impl Policy {
-    pub fn new(context: &Context<'_>) -> Policy {
-        let test = context.test;
+    pub fn new(test: &Test, workspace: &Workspace, known: KnownServers) -> Policy {
         let words = test.processes.iter().flat_map(|process| {
             let upgrade = test.upgrade_of(&process.name).unwrap_or_default();
             process.command.iter().chain(upgrade).chain(&process.env)
@@ -104,13 +123,13 @@ impl Policy {
         );
         urls.retain(|text| text.contains("://"));
         Policy {
-            protected: protected_servers(context),
-            user_postgres: context.user_postgres.clone(),
+            protected: protected_servers(test, known.brokers),
+            user_postgres: known.postgres,
             stores: test.products().collect(),
             waivers: test.options.ignore_call.clone(),
-            checked: lock(&context.shared.checked_servers).clone(),
+            checked: known.checked,
             urls,
-            workspace: context.workspace.directory.clone(),
+            workspace: workspace.directory.clone(),
         }
     }
 
@@ -132,7 +151,7 @@ impl Policy {
     }
 
     /// Returns the server at an address if it is the user's own, of a store that the test provides.
-    pub fn store_at(&self, peer: &Peer) -> Option<UserServer> {
+    fn store_at(&self, peer: &Peer) -> Option<UserServer> {
         let is_postgres = self.user_postgres.is_reached_by(peer);
         if is_postgres && !self.user_postgres.can_waive() {
             return Some(UserServer::Store(&POSTGRES));
@@ -166,38 +185,64 @@ impl Policy {
             .find(|product| names.iter().any(|name| names_store(name, product)))
     }
 
-    fn is_harmless_socket(&self, path: &Path) -> bool {
-        let is_absent = path.is_absolute() && !path.exists();
-        let is_abstract = path.to_string_lossy().starts_with('@');
-        is_absent
-            || is_abstract
-            || path.starts_with(&self.workspace)
-            || path.ends_with("nscd/socket")
-            || is_log_socket(path)
-            || is_system_socket(path)
+    /// Returns the stores of the test, unless a server is known to be something else.
+    fn possible_stores(&self, peer: &Peer, program: &str) -> Vec<&'static Product> {
+        let is_recognized = kind_of(peer) != ServerKind::Unknown
+            || PRODUCTS.iter().any(|product| names_store(program, product));
+        if is_recognized { Vec::new() } else { self.stores.clone() }
     }
 
-    pub fn decide(&self, peer: &Peer) -> Decision {
-        let program = match peer {
-            Peer::Unix(path)
-                if path.exists() && ENGINE_SOCKETS.iter().any(|name| path.ends_with(name)) =>
-            {
-                let reason = if self.waiver(peer).is_some() {
-                    DirectServer::Waived
-                } else {
-                    DirectServer::Containers
-                };
-                return Decision::Allowed { name: peer.to_string(), reason };
-            }
-            Peer::Unix(path) if self.is_harmless_socket(path) => return Decision::Harmless,
-            Peer::Unix(_) => peer.to_string(),
-            Peer::Tcp(address) if Host::from(address.ip()) != Host::Local => String::new(),
-            Peer::Tcp(address) => match other_server(address.port()) {
-                Some(server) => server.program,
-                None => return Decision::Harmless,
-            },
+    /// Returns the names of a socket and of its program, unless a connection is harmless.
+    fn unix_server(&self, path: &Path) -> Option<String> {
+        let is_absent = path.is_absolute() && !path.exists();
+        let is_of_libc = path.ends_with("nscd/socket") || is_log_socket(path);
+        if is_absent || is_of_libc || path.starts_with(&self.workspace) {
+            return None;
+        }
+        let program = match unix_listener(path) {
+            Some(Listener::Own) => return None,
+            Some(Listener::Other { program }) => program,
+            // It may be in a container.
+            None => String::new(),
         };
+        let names = format!("{program} {}", path.display());
+        // Development environments also keep the sockets of databases below `/run/user`.
+        let is_usually_harmless = is_system_socket(path) || path.to_string_lossy().starts_with('@');
+        let mut databases = PRODUCTS.iter().filter(|product| product.default_port != 0);
+        let is_database = databases.any(|product| names_store(&names, product));
+        (is_database || !is_usually_harmless).then_some(names)
+    }
+
+    /// Returns what is known of the program at an address, unless a connection is harmless.
+    fn outside_server(&self, peer: &Peer) -> Option<String> {
+        match peer {
+            Peer::Unix(path) => self.unix_server(path),
+            Peer::Tcp(address) if Host::from(address.ip()) != Host::Local => Some(String::new()),
+            Peer::Tcp(address) => match tcp_listener(address.port())? {
+                Listener::Own => None,
+                Listener::Other { program } => Some(program),
+            },
+        }
+    }
+
+    pub fn decide(&self, peer: &Peer, client: &Client) -> Decision {
+        if is_engine(peer) {
+            let is_waived = self.waiver(peer).is_some();
+            let reason = if is_waived { DirectServer::Waived } else { DirectServer::Containers };
+            return Decision::Allowed { name: peer.to_string(), reason };
+        }
+        let Some(program) = self.outside_server(peer) else { return Decision::Harmless };
         if let Some(server) = self.user_server(peer) {
+            // Only the application's requests have to get faults.
+            let is_allowed = match server {
+                _ if client.is_application() => false,
+                UserServer::Http(_) | UserServer::Tcp(_) => true,
+                UserServer::Kafka => self.waiver(peer).is_some(),
+                UserServer::Store(_) | UserServer::OtherStore(_) => false,
+            };
+            if is_allowed {
+                return Decision::Allowed { name: peer.to_string(), reason: DirectServer::Waived };
+            }
             Decision::Bypass(server)
         } else if let Some(name) = self.waiver(peer) {
             Decision::Allowed { name: name.clone(), reason: DirectServer::Waived }
@@ -205,17 +250,41 @@ impl Policy {
             Decision::Bypass(UserServer::OtherStore(product))
         } else if self.checked.iter().any(|checked| is_same_server(checked, peer)) {
             Decision::Allowed { name: peer.to_string(), reason: DirectServer::Checked }
+        } else if let Some(purpose) = optional_purpose(peer, client) {
+            Decision::Exempt(purpose)
         } else {
-            peer.address()
-                .and_then(|address| exemption(&HostPort::from(address), None))
-                .map_or(Decision::Undeclared, Decision::Exempt)
+            Decision::Undeclared { possible_stores: self.possible_stores(peer, &program) }
         }
     }
+}
+
+fn is_engine(peer: &Peer) -> bool {
+    let Peer::Unix(path) = peer else { return false };
+    ENGINE_SOCKETS.iter().any(|name| path.ends_with(name)) && path.exists()
+}
+
+/// Returns the purpose of a server if a command usually works without it.
+fn optional_purpose(peer: &Peer, client: &Client) -> Option<&'static str> {
+    let address = peer.address()?;
+    let may_be_build_tool = matches!(client, Client::Setup | Client::Reset | Client::Generator);
+    if may_be_build_tool && address.port() == HTTPS_PORT {
+        return Some("a check for updates");
+    }
+    exemption(&HostPort::from(address), None)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_command_that_prepares_the_test_may_do_without_a_website() {
+        let peer = Peer::Tcp(([127, 0, 0, 1], HTTPS_PORT).into());
+        assert!(optional_purpose(&peer, &Client::Setup).is_some());
+        for client in [Client::Step, Client::Check, Client::Application("billing".into())] {
+            assert!(optional_purpose(&peer, &client).is_none());
+        }
+    }
 
     #[test]
     fn a_local_server_is_recognized_at_each_of_its_addresses() {
