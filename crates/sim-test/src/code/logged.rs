@@ -10,9 +10,9 @@ use seedlog_sim_judge::trial::{Finished, Note};
 
 use super::{Place, frames, places_in};
 use crate::history::{EventKind, Name};
-use crate::logged_error::{application_error, has_log_level, reports_error};
+use crate::logged_error::frames::TRACEBACK;
+use crate::logged_error::{self, Continuation, application_error, reports_error, without_numbers};
 
-const TRACEBACK: &str = "Traceback (most recent call last)";
 /// The longest time between a failure and its message, and between that and an exit.
 const MAX_DELAY: Duration = Duration::from_secs(2);
 /// The longest time that it takes to print one error with its stack trace.
@@ -21,27 +21,33 @@ const MAX_ERRORS: usize = 2;
 const MAX_LINE_LENGTH: usize = 200;
 
 /// An error with the lines that continue it.
+#[derive(Default)]
 struct Entry<'a> {
+    continuation: Continuation,
     notes: Vec<&'a Note>,
     place: Option<Place>,
 }
 
-impl Entry<'_> {
+impl<'a> Entry<'a> {
+    fn add(&mut self, note: &'a Note) {
+        self.continuation.add(&note.message);
+        self.notes.push(note);
+    }
+
+    /// Returns a text that only its repetitions share.
+    fn signature(&self) -> String {
+        let errors = logged_error::errors(&self.lines());
+        let texts = errors.iter().map(|error| &error.text).chain([&self.first().message]);
+        let place = self.place.as_ref().map(Place::to_string);
+        texts.map(|text| without_numbers(text)).chain(place).collect()
+    }
+
     fn first(&self) -> &Note {
         self.notes[0]
     }
 
     fn continues_with(&self, note: &Note) -> bool {
-        let text = &note.message;
-        let follows_frame = self.notes.last().is_some_and(|last| last.message.starts_with(' '));
-        let mut earlier = self.notes.iter().map(|note| note.message.as_str());
-        // Python introduces the traceback of a chained exception with a colon.
-        let is_next_traceback = text.starts_with(TRACEBACK)
-            && self.has(|line| line.starts_with(TRACEBACK))
-            && earlier.rfind(|line| !line.is_empty()).is_some_and(|line| !line.ends_with(':'));
-        let is_new = !text.starts_with(' ')
-            && (has_log_level(text) || (may_have_token(text) && !follows_frame));
-        !is_new && !is_next_traceback && note.at <= self.first().at + MAX_ENTRY_TIME
+        self.continuation.accepts(&note.message) && note.at <= self.first().at + MAX_ENTRY_TIME
     }
 
     fn has(&self, is_match: impl Fn(&str) -> bool) -> bool {
@@ -90,10 +96,12 @@ impl<'a> TrialLog<'a> {
         for note in trial.log.iter().filter(|note| !note.process.is_empty()) {
             let entry = open.get(&note.process).map(|index| &mut errors[*index]);
             if let Some(entry) = entry.filter(|entry| entry.continues_with(note)) {
-                entry.notes.push(note);
+                entry.add(note);
             } else if note.message.starts_with(TRACEBACK) || reports_error(&note.message) {
                 open.insert(&note.process, errors.len());
-                errors.push(Entry { notes: vec![note], place: None });
+                let mut entry = Entry::default();
+                entry.add(note);
+                errors.push(entry);
             } else {
                 open.remove(&note.process);
             }
@@ -109,16 +117,26 @@ impl<'a> TrialLog<'a> {
         TrialLog { trial, errors }
     }
 
-    /// Returns when the last request of each instance for an input failed.
-    fn last_failures(&self, input: usize) -> BTreeMap<&'a Name, Instant> {
+    /// Returns when the last failed request of each instance for an input has failed, in each of
+    /// its attempts. An earlier failure of another request has another place.
+    fn failures(&self, input: usize) -> BTreeMap<&'a Name, Vec<Instant>> {
         let history = &self.trial.history;
-        let calls = history
-            .calls_of(input)
-            .filter_map(|call| call.failure.as_ref().map(|failure| (call.by.name(), failure.at)));
-        let sends = history
-            .batches_of(input)
-            .filter_map(|batch| Some((batch.by.name(), batch.failure()?.at)));
-        calls.chain(sends).collect()
+        let mut failures = BTreeMap::new();
+        for last in history.batches_of(input).rev().filter(|batch| batch.failure().is_some()) {
+            let attempts = history
+                .batches_of(input)
+                .filter(|batch| batch.by == last.by && batch.to.topic == last.to.topic);
+            let times = attempts.filter_map(|batch| Some(batch.failure()?.at));
+            failures.entry(last.by.name()).or_insert_with(|| times.collect());
+        }
+        for last in history.calls_of(input).rev().filter(|call| call.failure.is_some()) {
+            let attempts = history
+                .calls_of(input)
+                .filter(|call| call.by == last.by && call.operation == last.operation);
+            let times = attempts.filter_map(|call| Some(call.failure.as_ref()?.at));
+            failures.entry(last.by.name()).or_insert_with(|| times.collect());
+        }
+        failures
     }
 
     /// Returns whether an error has the token of an input, or its entity and no other token.
@@ -139,21 +157,29 @@ impl<'a> TrialLog<'a> {
         if errors.iter().any(|entry| entry.place.is_some()) {
             return errors;
         }
-        for (instance, failed_at) in self.last_failures(input) {
-            let mut following = self.errors.iter().filter(|entry| {
-                entry.first().process == *instance
-                    && (failed_at..failed_at + MAX_DELAY).contains(&entry.first().at)
-                    && !entry.has(may_have_token)
-            });
-            // A client library may log the failure before the application does.
-            let first = following.next();
-            let is_next = |entry: &&Entry<'_>| {
-                first.is_some_and(|first| entry.first().at <= first.first().at + MAX_ENTRY_TIME)
-            };
-            let mut candidates = first.into_iter().chain(following.take_while(is_next).take(1));
-            errors.extend(candidates.find(|entry| entry.place.is_some()).or(first));
+        for (instance, times) in self.failures(input) {
+            // An application may print its stack trace only once, and a long log is cut.
+            let mut found = times.iter().rev().filter_map(|at| self.error_after(instance, *at));
+            let last = found.next();
+            errors
+                .extend(last.into_iter().chain(found).find(|entry| entry.place.is_some()).or(last));
         }
         errors
+    }
+
+    fn error_after(&self, instance: &Name, failed_at: Instant) -> Option<&Entry<'a>> {
+        let mut following = self.errors.iter().filter(|entry| {
+            entry.first().process == *instance
+                && (failed_at..failed_at + MAX_DELAY).contains(&entry.first().at)
+                && !entry.has(may_have_token)
+        });
+        // A client library may log the failure before the application does.
+        let first = following.next();
+        let is_next = |entry: &&Entry<'_>| {
+            first.is_some_and(|first| entry.first().at <= first.first().at + MAX_ENTRY_TIME)
+        };
+        let mut candidates = first.into_iter().chain(following.take_while(is_next).take(1));
+        candidates.find(|entry| entry.place.is_some()).or(first)
     }
 
     /// Returns the error with which an instance last exited during a hang.
@@ -176,15 +202,18 @@ impl<'a> TrialLog<'a> {
         errors
     }
 
-    /// Returns each error in some time that has the token of an input, or else no token.
+    /// Returns each error in some time that has the token of an input, or else no token. The
+    /// repetitions of an error have the text of the first, so that a report can count them.
     pub fn errors_in(&self, time: &Range<Instant>, input: Option<usize>) -> Vec<Note> {
         let entries = self.errors.iter().filter(|entry| match input.map(token) {
             Some(token) => entry.has(|line| line.contains(&token)),
             None => time.contains(&entry.first().at) && !entry.has(may_have_token),
         });
+        let mut texts = BTreeMap::new();
         let notes = entries.filter_map(|entry| {
             let mut note = entry.quotation()?;
             note.message.extend(entry.place.iter().map(|place| format!(" ({place})")));
+            note.message = texts.entry(entry.signature()).or_insert(note.message).clone();
             Some(note)
         });
         notes.collect()

@@ -1,10 +1,9 @@
 //! Finds the lines of an application's log that belong to a failure, and the place in its code.
 //!
-//! `frames` reads the files that a line mentions, and `sources` finds them in the user's project.
+//! `sources` finds the files that a line mentions in the user's project.
 //! `logged` picks the lines for one input, and `threads` reads a thread dump. A place always comes
 //! from what the application has printed. No source file is parsed.
 
-mod frames;
 mod logged;
 mod sources;
 #[cfg(test)]
@@ -19,6 +18,7 @@ use serde::{Deserialize, Serialize};
 pub use self::logged::{Logged, TrialLog};
 pub use self::sources::Sources;
 pub use self::threads::Threads;
+use crate::logged_error::frames;
 
 /// A line of the user's project. Its path starts at the root of the repository.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]

@@ -61,6 +61,13 @@ impl Sources {
             return is_own.then_some(path);
         }
         let end = mentioned.strip_prefix(".").unwrap_or(mentioned);
+        // A frame in a JSON log may have only a class, which may also be written in Kotlin.
+        let class = end.to_str().and_then(|path| path.strip_suffix(".java"));
+        let kotlin = class.map(|class| format!("{}.kt", class.trim_end_matches("Kt")));
+        self.only_file(end).or_else(|| self.only_file(Path::new(&kotlin?)))
+    }
+
+    fn only_file(&self, end: &Path) -> Option<PathBuf> {
         let files = self.files.get_or_init(|| self.list());
         let mut matching = files.iter().filter(|file| file.ends_with(end));
         matching.next().filter(|_| matching.next().is_none()).cloned()

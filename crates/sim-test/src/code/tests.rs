@@ -2,9 +2,12 @@ use std::path::Path;
 
 use seedlog::time::Instant;
 
-use super::Sources;
 use super::frames::in_text;
-use crate::trial::Note;
+use super::{Sources, TrialLog};
+use crate::call::{Call, CallError, Failure};
+use crate::fixtures::Builder;
+use crate::plan::{Case, Position};
+use crate::trial::{Finished, Job, Note};
 
 #[test]
 fn each_runtime_has_its_frames() {
@@ -48,4 +51,46 @@ fn a_place_needs_exactly_one_file_of_the_project() {
     });
     let found = Sources::new(&root.join("src")).mentioned_in(&log, &[]);
     assert_eq!(Vec::from_iter(found.into_values()), ["src/app.py"]);
+}
+
+fn fail(call: &mut Call) {
+    call.failure = Some(Failure { at: call.at, error: CallError::Status(500) });
+}
+
+/// Returns a trial in which two calls for an input fail, and are followed by some lines.
+fn with_failures(calls: [&str; 2], logs: [&str; 2]) -> Finished {
+    let mut builder = Builder::new();
+    builder.inputs(1).call(calls[0], 0..1, fail).wait(10_000).call(calls[1], 0..1, fail);
+    let mut trial =
+        builder.finish(Job { id: 0, case: Case::new(Vec::new(), Position::Middle, false) });
+    for (call, log) in trial.history.calls.iter().zip(logs) {
+        let process = call.by.name();
+        trial.log.extend(log.lines().map(|line| Note {
+            at: call.at,
+            process: process.clone(),
+            message: line.into(),
+        }));
+    }
+    trial.observations.sources.insert("shop/Mails.java".into(), "Mails.java".into());
+    trial
+}
+
+#[test]
+fn an_earlier_failure_of_the_same_call_gives_the_place() {
+    let logs = ["ERROR cannot send\n at shop.Mails.send(Mails.java:7)", "ERROR no attempt is left"];
+    let retried = with_failures(["POST /mails"; 2], logs);
+    assert_eq!(TrialLog::new(&retried).place_for(0).unwrap().to_string(), "Mails.java:7");
+    let other = with_failures(["POST /mails", "POST /invoices"], logs);
+    assert_eq!(TrialLog::new(&other).place_for(0), None);
+}
+
+#[test]
+fn only_the_repetitions_of_an_error_have_the_same_text() {
+    for (status, is_same) in [(500, true), (404, false)] {
+        let second = format!("12:00:11.250 ERROR attempt 10 has status {status}");
+        let logs = ["12:00:01.125 ERROR attempt 9 has status 500", &second];
+        let trial = with_failures(["POST /mails"; 2], logs);
+        let errors = TrialLog::new(&trial).errors_in(&(Instant::ZERO..Instant::FAR), None);
+        assert_eq!(errors[0].message == errors[1].message, is_same);
+    }
 }

@@ -1,9 +1,13 @@
 //! Picks the application's own error from its log, in any language and also from JSON.
 
+pub mod frames;
+pub mod json;
 pub mod symptom;
 
-use serde_json::{Map, Value};
+use seedlog_sim_judge::tokens::may_have_token;
+use serde_json::Value;
 
+use self::frames::TRACEBACK;
 use self::symptom::Symptom;
 use crate::history::ErrorCounts;
 use crate::rules::fields::EMPTY_VALUES;
@@ -11,11 +15,6 @@ use crate::rules::fields::EMPTY_VALUES;
 const MAX_LENGTH: usize = 300;
 /// The level of a line is among this many words at its start.
 const LEVEL_WORDS: usize = 8;
-const LEVEL_KEYS: [&str; 7] =
-    ["level", "severity", "levelname", "log.level", "loglevel", "lvl", "@l"];
-/// The keys with the text of a JSON line, in the order in which they are quoted.
-const TEXT_KEYS: &str = "message msg event @m @mt renderedmessage error err error.message \
-                         exception exc_info @x thrown cause stack_trace error.stack_trace";
 const FAILURE_WORDS: &str = "error exception fail failed failure invalid missing cannot can't \
     couldn't unable refused denied malformed unexpected required rejected exceeded";
 const FAILURE_PHRASES: [&str; 7] =
@@ -41,7 +40,7 @@ const NOISE: [&str; 16] = [
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Level {
+pub enum Level {
     Info,
     Warning,
     Error,
@@ -49,6 +48,15 @@ enum Level {
 }
 
 impl Level {
+    pub const fn name(self) -> &'static str {
+        match self {
+            Level::Info => "INFO",
+            Level::Warning => "WARN",
+            Level::Error => "ERROR",
+            Level::Fatal => "FATAL",
+        }
+    }
+
     fn parse(word: &str) -> Option<Level> {
         match word.to_ascii_lowercase().as_str() {
             "trace" | "debug" | "dbug" | "dbg" | "info" | "inf" | "information" => {
@@ -87,9 +95,8 @@ pub struct LoggedError {
 
 impl LoggedError {
     pub fn parse(line: &str) -> Option<LoggedError> {
-        if let Some(object) = json_object(line) {
-            let level = LEVEL_KEYS.iter().find_map(|key| Level::of_json(member(&object, key)?));
-            return LoggedError::new(level, &json_text(&object));
+        if let Some(object) = json::parse(line) {
+            return LoggedError::new(json::level(&object), &json::text(&object));
         }
         // The frames of a stack trace, and the settings that Java clients print, are indented.
         let text = cause(line).unwrap_or(line);
@@ -150,32 +157,6 @@ fn starts_with_exception(line: &str) -> bool {
     let name = text.split([':', ' ']).next().unwrap_or_default();
     let is_type = ["Error", "Exception"].iter().any(|end| name.ends_with(end));
     is_type && text.contains(": ") && !name.starts_with(['"', '\''])
-}
-
-/// Parses a line, which the log may have cut in a long string.
-fn json_object(line: &str) -> Option<Map<String, Value>> {
-    line.strip_prefix("{\"")?;
-    let start = line.trim_end_matches(['.', '\\']);
-    ["", "\"}", "\"}}"].iter().find_map(|end| serde_json::from_str(&format!("{start}{end}")).ok())
-}
-
-fn member<'a>(object: &'a Map<String, Value>, key: &str) -> Option<&'a Value> {
-    object.iter().find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, value)| value)
-}
-
-fn json_text(object: &Map<String, Value>) -> String {
-    let mut parts: Vec<String> = Vec::new();
-    for value in TEXT_KEYS.split(' ').filter_map(|key| member(object, key)) {
-        let lines = Vec::from_iter(value.as_str().unwrap_or_default().lines());
-        let inner = match value.as_object() {
-            Some(inner) => Some(json_text(inner)),
-            None if lines.len() > 1 => application_error(&lines),
-            None => None,
-        };
-        let text = inner.or(lines.first().map(ToString::to_string));
-        parts.extend(text.filter(|text| !parts.iter().any(|part| part.contains(text))));
-    }
-    parts.join(": ")
 }
 
 /// Parses a line together with those around it.
@@ -283,18 +264,15 @@ fn without_unset_fields(line: &str) -> String {
 /// Returns whether one line of a log reports an error.
 pub fn reports_error(line: &str) -> bool {
     application_error(&[line]).is_some()
-        && (json_object(line).is_some()
+        && (json::parse(line).is_some()
             || application_error(&[&without_unset_fields(line)]).is_some())
 }
 
 /// Returns whether a line has a log level. Data may have a word such as `error` too, so in plain
 /// text it must be in capitals or follow `level=`.
 pub fn has_log_level(line: &str) -> bool {
-    if let Some(object) = json_object(line) {
-        return LEVEL_KEYS
-            .iter()
-            .any(|key| member(&object, key).and_then(Level::of_json).is_some())
-            && !json_text(&object).is_empty();
+    if let Some(object) = json::parse(line) {
+        return json::level(&object).is_some() && !json::text(&object).is_empty();
     }
     let words =
         line.split(|character: char| !character.is_alphabetic()).filter(|word| !word.is_empty());
@@ -302,4 +280,56 @@ pub fn has_log_level(line: &str) -> bool {
         Level::parse(word).is_some()
             && (!word.contains(char::is_lowercase) || line.contains(&format!("level={word}")))
     })
+}
+
+/// Returns whether a line may be the first of an error. It is much faster than [`reports_error`].
+pub fn may_report_error(line: &str) -> bool {
+    if let Some(level) = json::parse(line).and_then(|object| json::level(&object)) {
+        return level > Level::Info;
+    } else if line.starts_with(TRACEBACK) || cause(line).is_some() || starts_with_exception(line) {
+        return true;
+    } else if let Some(level) = Level::of_text(line) {
+        return level > Level::Info;
+    }
+    let lower = line.to_lowercase();
+    FAILURE_WORDS.split(' ').chain(FAILURE_PHRASES).any(|word| lower.contains(word))
+}
+
+/// Removes the words that differ between the repetitions of an error, such as times and IDs.
+pub fn without_numbers(text: &str) -> String {
+    let is_status = |word: &str| {
+        let number = word.trim_end_matches([':', ',', '.']).parse::<u16>();
+        number.is_ok_and(|number| (400..600).contains(&number))
+    };
+    let words = text.split([' ', '"']);
+    words
+        .filter(|word| !word.bytes().any(|byte| byte.is_ascii_digit()) || is_status(word))
+        .collect()
+}
+
+/// Tells whether a line belongs to the error in the lines before it.
+#[derive(Default)]
+pub struct Continuation {
+    follows_frame: bool,
+    has_traceback: bool,
+    follows_colon: bool,
+}
+
+impl Continuation {
+    pub fn add(&mut self, line: &str) {
+        self.follows_frame = line.starts_with(' ');
+        self.has_traceback |= line.starts_with(TRACEBACK);
+        if !line.is_empty() {
+            self.follows_colon = line.ends_with(':');
+        }
+    }
+
+    pub fn accepts(&self, line: &str) -> bool {
+        // Python introduces the traceback of a chained exception with a colon.
+        let is_next_traceback =
+            line.starts_with(TRACEBACK) && self.has_traceback && !self.follows_colon;
+        let is_new = !line.starts_with(' ')
+            && (has_log_level(line) || (!self.follows_frame && may_have_token(line)));
+        !is_new && !is_next_traceback
+    }
 }

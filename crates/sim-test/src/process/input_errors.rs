@@ -11,6 +11,7 @@ const MAX_EXAMINED: usize = 3_000;
 #[derive(Clone)]
 struct LoggedError {
     text: String,
+    quotation: String,
     /// The line before an error without a token, which says what was being processed.
     previous_line: Option<String>,
 }
@@ -25,29 +26,42 @@ pub struct InputErrors {
 
 impl InputErrors {
     pub fn add_line(&mut self, line: &str) {
+        self.add_shortened(line, line);
+    }
+
+    /// Examines one form of a line, and quotes another.
+    pub fn add_shortened(&mut self, line: &str, quotation: &str) {
         let previous_line = self.previous_line.take();
         if self.examined < MAX_EXAMINED && may_have_token(line) {
             self.examined += 1;
             if reports_error(line) {
-                self.errors.push(LoggedError { text: line.into(), previous_line: None });
+                self.errors.push(LoggedError {
+                    text: line.into(),
+                    quotation: quotation.into(),
+                    previous_line: None,
+                });
             } else {
                 self.previous_line = Some(line.into());
             }
         } else if previous_line.is_some() && has_log_level(line) && reports_error(line) {
-            self.errors.push(LoggedError { text: line.into(), previous_line });
+            self.errors.push(LoggedError {
+                text: line.into(),
+                quotation: quotation.into(),
+                previous_line,
+            });
         }
     }
 
     /// Adds each error to the lists of its inputs.
     pub fn add_to(self, by_input: &mut BTreeMap<usize, Vec<String>>, finder: &Finder) {
-        for LoggedError { text, previous_line } in self.errors {
+        for LoggedError { text, quotation, previous_line } in self.errors {
             let inputs = BTreeSet::from_iter(
                 finder.in_line(previous_line.as_ref().unwrap_or(&text).as_bytes()),
             );
             // One error after a whole batch may be about anything.
             if previous_line.is_none() || inputs.len() == 1 {
                 for input in inputs {
-                    by_input.entry(input).or_default().push(text.clone());
+                    by_input.entry(input).or_default().push(quotation.clone());
                 }
             }
         }

@@ -185,6 +185,8 @@ impl Redacted {
 pub struct Secrets {
     values: Arc<BTreeSet<String>>,
     lengths_by_prefix: Arc<BTreeMap<[u8; MIN_LENGTH], BTreeSet<usize>>>,
+    /// Has a bit for the first byte of each value, modulo 128. A log can have gigabytes.
+    first_bytes: u128,
     /// Those with which the application may log in, including the ones too short to hide.
     passwords: Vec<Secret>,
 }
@@ -231,6 +233,7 @@ impl Secrets {
         {
             let lengths = Arc::make_mut(&mut self.lengths_by_prefix).entry(*prefix).or_default();
             lengths.insert(value.len());
+            self.first_bytes |= 1 << (prefix[0] % 128);
             Arc::make_mut(&mut self.values).insert(value.into());
         }
     }
@@ -257,7 +260,13 @@ impl Redact for String {
     fn hide(&mut self, secrets: &Secrets) {
         let mut shown = String::new();
         let mut copied = 0;
-        for (start, _) in self.char_indices() {
+        let mut rest = self.as_bytes();
+        while let [first, next @ ..] = rest {
+            rest = next;
+            if secrets.first_bytes & (1 << (*first % 128)) == 0 {
+                continue;
+            }
+            let start = self.len() - rest.len() - 1;
             let Some(end) = secrets.end_of_match(self, start) else { continue };
             if start >= copied {
                 shown.push_str(&self[copied..start]);

@@ -1,0 +1,112 @@
+//! Shortens a long line of a log, and keeps its error, its tokens and its frames.
+
+use std::collections::BTreeSet;
+
+use seedlog_sim_judge::tokens::may_have_token;
+use serde_json::Value;
+
+use super::{MAX_LINE, plain};
+use crate::logged_error::frames::{self, TRACEBACK};
+use crate::logged_error::json::{self, Object, Traces};
+use crate::logged_error::{Level, may_report_error};
+use crate::secrets::Secrets;
+
+const MAX_TOKENS: usize = 50;
+/// A token may be a part of a longer number, such as the end of a UUID.
+const MAX_DIGITS: usize = 20;
+/// The bytes of a member that a shortened JSON line keeps besides its message.
+const MAX_MEMBER: usize = 120;
+
+/// Returns the lines that replace a long one if it reports an error. They have no secrets.
+pub fn evidence(line: &str, secrets: &Secrets) -> Option<Vec<String>> {
+    let Some(object) = json::parse(line) else { return of_text(line, secrets) };
+    let level = json::level(&object);
+    if level == Some(Level::Info) {
+        return None;
+    }
+    // A cut could leave a part of a secret.
+    let hidden = secrets.redact(Value::Object(object));
+    let object = hidden.as_object()?;
+    let text = json::text(object);
+    if level.is_none() && !may_report_error(&text) {
+        return None;
+    }
+    let mut short = short_members(object);
+    short.extend(level.map(|level| ("level".into(), level.name().into())));
+    short.insert("message".into(), both_ends(&text).into());
+    let tokens = missing_tokens(line, &Value::from(short.clone()).to_string(), secrets);
+    short.extend(tokens.map(|tokens| ("tokens".into(), tokens.into())));
+    let mut lines = vec![Value::from(short).to_string()];
+    lines.extend(trace_of(object));
+    Some(lines)
+}
+
+fn short_members(object: &Object) -> Object {
+    let mut members = Object::new();
+    let mut total = 0;
+    for (name, value) in object.iter().filter(|(name, _)| !name.eq_ignore_ascii_case("message")) {
+        let length = name.len() + value.to_string().len();
+        // The place of the logging statement must not precede the frames of the exception.
+        let is_place = json::is_frame_member(name, value);
+        if length <= MAX_MEMBER && total + length <= MAX_LINE / 2 && !is_place {
+            members.insert(name.clone(), value.clone());
+            total += length;
+        }
+    }
+    members
+}
+
+/// Returns the frames in a JSON line as indented lines.
+fn trace_of(object: &Object) -> Vec<String> {
+    let Traces { mut strings, frames: mut structured } = Traces::of(object);
+    // Any further frame would look like the innermost one of the traceback.
+    if strings.iter().any(|text| text.contains(TRACEBACK)) {
+        strings.retain(|text| text.contains(TRACEBACK) || text.contains("File \""));
+        structured.clear();
+    }
+    let lines = strings.iter().flat_map(|text| text.lines());
+    let lines = lines.chain(structured.iter().map(String::as_str)).map(str::trim);
+    let mut lines =
+        Vec::from_iter(lines.filter(|line| line.len() < MAX_LINE && frames::is_in_trace(line)));
+    frames::shorten_trace(&mut lines, |line| line);
+    lines.into_iter().map(|line| format!(" {}", plain(line))).collect()
+}
+
+fn of_text(line: &str, secrets: &Secrets) -> Option<Vec<String>> {
+    if !may_report_error(&plain(&both_ends(line))) {
+        return None;
+    }
+    let text = secrets.redact(plain(line));
+    // Formats such as logfmt escape the line breaks of a stack trace.
+    let unescaped = text.contains("\\n").then(|| frames::unescaped(&text));
+    let trace = unescaped.filter(|trace| trace.lines().skip(1).any(frames::is_in_trace));
+    let mut lines = Vec::from_iter(trace.as_ref().unwrap_or(&text).lines().map(both_ends));
+    frames::shorten_trace(&mut lines, String::as_str);
+    let first = lines.first_mut()?;
+    first.extend(missing_tokens(line, first, secrets).map(|tokens| format!(" (tokens: {tokens})")));
+    Some(lines)
+}
+
+/// Removes the middle of a long text. A chain of errors ends with its cause.
+fn both_ends(text: &str) -> String {
+    if text.len() <= MAX_LINE {
+        return text.into();
+    }
+    let start = &text[..text.floor_char_boundary(MAX_LINE * 2 / 3)];
+    let end = &text[text.floor_char_boundary(text.len() - MAX_LINE / 3)..];
+    // A part of a line number would give a wrong place.
+    format!("{} ... {end}", start.trim_end_matches(|last: char| last.is_ascii_digit()))
+}
+
+/// Lists the tokens that a line has, and its short form lacks.
+fn missing_tokens(line: &str, short: &str, secrets: &Secrets) -> Option<String> {
+    let line = secrets.redact(line.to_owned());
+    let numbers = line.split(|character: char| !character.is_ascii_digit());
+    let tokens = numbers.filter(|number| {
+        (1..=MAX_DIGITS).contains(&number.len())
+            && may_have_token(number)
+            && !short.contains(number)
+    });
+    let tokens = Vec::from_iter(BTreeSet::from_iter(tokens).into_iter().take(MAX_TOKENS));
+    (!tokens.is_empty()).then(|| tokens.join(" "))
+}
