@@ -59,7 +59,9 @@ fn no_command_reaches_an_undeclared_server() {
         expect(test(&directory, keys, &[]), 2, &fix);
     }
     expect(test(&directory, COMMANDS[0], &["--try", "--clock", "real"]), 2, &fix);
-    expect(run(&directory, &["init", "--setup", "bash connect", "--", "sh", "billing"]), 2, &fix);
+    // `sim init` uses a private network if it can.
+    let init = ["init", "--setup", "bash connect; false", "--", "sh", "billing"];
+    expect(run(&directory, &init), 2, "setup");
     assert_eq!(server.connections(), 0);
 }
 
