@@ -1,6 +1,7 @@
 """Services that call the API at API_URL. Usage: calls.py FUNCTION FORM"""
 
 import json
+import logging
 import os
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
@@ -27,6 +28,20 @@ def confirm(order: Order) -> None:
     except HTTPError:
         if FORM == "fixed":
             raise
+
+
+def notify(order: Order) -> None:
+    """Two bugs drop an order, and both have their innermost frame in `call`."""
+    customer = order["id"] if FORM == "with-token" else "all"
+    try:
+        call("GET", f"/customers/{customer}", {})
+    except OSError:
+        logging.exception("no customer for %s", order["id"])
+        return
+    try:
+        call("POST", "/mails", order)
+    except OSError:
+        logging.exception("no mail for %s", order["id"])
 
 
 run(globals()[CASE])

@@ -33,6 +33,12 @@ impl Display for Place {
     }
 }
 
+/// Where the handling of an input has failed.
+pub struct FailurePoint {
+    pub place: Option<Place>,
+    pub call: Option<String>,
+}
+
 /// Returns the places in a text of a trial's log, in their order.
 fn places_in(trial: &Finished, text: &str) -> Vec<Place> {
     let frames = frames::in_text(text).into_iter();

@@ -1,13 +1,15 @@
 //! Offers an entry that accepts a finding, and says which entries have matched.
 
 use super::{Row, Settings};
-use crate::code::TrialLog;
-use crate::search::{Finding, Results, is_acceptable};
+use crate::code::{FailurePoint, TrialLog};
+use crate::search::{Finding, Results, failed_call, is_acceptable};
 use crate::spec::Accepted;
 
 pub fn entry_for(Finding { diagnosis, trial, faults, reruns, .. }: &Finding) -> Option<Accepted> {
-    let place = TrialLog::new(trial).place_for(diagnosis.input?);
-    Accepted::of(diagnosis, place.as_ref(), faults)
+    let input = diagnosis.input?;
+    let place = TrialLog::new(trial).place_for(input);
+    let call = failed_call(trial, input, faults);
+    Accepted::of(diagnosis, FailurePoint { place, call }, faults)
         .filter(|_| is_acceptable(diagnosis.violation) && reruns.reproduced > 0)
 }
 
@@ -26,8 +28,16 @@ pub fn rows(test: &Settings, results: &Results) -> Vec<Row> {
         && test.shard.count == 1;
     let mut rows = Vec::new();
     for (index, entry) in test.accepted.iter().enumerate() {
-        if results.accepted.contains(&index) {
+        if let Some(calls) = results.accepted.calls_of(index) {
             rows.push(("accepted", entry.to_string()));
+            if !entry.names_call() && !calls.is_empty() {
+                let calls = Vec::from_iter(calls.iter().map(|call| format!("{call:?}"))).join(", ");
+                let text = format!(
+                    "this entry has no `call`, so it can hide another bug; it has covered failures \
+                     of {calls}; add those that you tolerate as `call = [..]`"
+                );
+                rows.push(("", text));
+            }
         } else if is_complete {
             let text = format!("no failure matched {entry}; if it is fixed, remove that entry");
             rows.push(("unused", text));

@@ -1,19 +1,48 @@
 //! Compares a violation with the findings that the test file accepts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::confirm::Suspect;
 use crate::baseline::Baseline;
+use crate::call::{Call, CallError};
 use crate::claim::Kind;
-use crate::code::TrialLog;
+use crate::code::{FailurePoint, TrialLog};
 use crate::coverage::{Example, round_at};
 use crate::diagnosis::affected_inputs;
+use crate::fault::{Class, Fault, main_fault};
 use crate::spec::Accepted;
+use crate::trial::Finished;
 use crate::verdict::{Judgment, Violation};
+
+/// The failed calls that each entry has covered, by the index of the entry.
+#[derive(Clone, Default)]
+pub struct Matches(BTreeMap<usize, BTreeSet<String>>);
+
+impl Matches {
+    pub fn add(&mut self, suspect: &Suspect) {
+        for (index, calls) in &suspect.acceptance.entries.0 {
+            self.0.entry(*index).or_default().extend(calls.iter().cloned());
+        }
+    }
+
+    /// Returns `None` if an entry has matched nothing.
+    pub fn calls_of(&self, index: usize) -> Option<&BTreeSet<String>> {
+        self.0.get(&index)
+    }
+
+    pub fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
 
 #[derive(Clone, Default)]
 pub struct Acceptance {
-    /// The indexes of the entries that match an affected input.
-    pub entries: BTreeSet<usize>,
+    /// The entries that match an affected input.
+    entries: Matches,
     /// An affected input that none matches, if others are matched.
     pub other_input: Option<usize>,
 }
@@ -21,6 +50,54 @@ pub struct Acceptance {
 /// Returns whether an entry can describe a violation, which must be about single inputs.
 pub fn is_acceptable(violation: Violation) -> bool {
     matches!(violation, Violation::Claim(kind) if kind != Kind::Changed)
+}
+
+/// Returns the failed calls that may have ended the handling of an input, the likeliest first.
+fn failures_for<'a>(trial: &'a Finished, input: usize, faults: &[Fault]) -> Vec<&'a Call> {
+    let history = &trial.history;
+    let failed_at = |call: &Call| {
+        let failure = call.failure.as_ref()?;
+        let mut points = faults.iter().filter_map(|fault| fault.call.as_ref());
+        let is_disturbed = points.any(|point| *point.dependency == *call.operation.dependency);
+        // A status such as 404 is also a normal response.
+        let is_normal = matches!(failure.error, CallError::Status(status @ ..500)
+            if faults.iter().all(|fault| fault.status != Some(status)));
+        (is_disturbed && !is_normal).then_some(failure.at)
+    };
+    if let last @ Some(_) = history.calls_of(input).filter_map(failed_at).max() {
+        // All statements of a transaction fail at the same time.
+        return history.calls_of(input).rev().filter(|call| failed_at(call) == last).collect();
+    }
+    // The call has no token, or it was made for another input of the same batch.
+    let written = history.inputs[input].written;
+    let round = round_at(&trial.rounds, written);
+    let others = history.calls.iter().filter(|call| {
+        failed_at(call).is_some_and(|at| at >= written && round_at(&trial.rounds, at) == round)
+    });
+    Vec::from_iter(others.min_by_key(|call| call.has_tokens()))
+}
+
+/// Returns the call that has failed for an input, or else the one at which a fault has fired.
+pub fn failed_call(trial: &Finished, input: usize, faults: &[Fault]) -> Option<String> {
+    let points = main_fault(faults).into_iter().chain(faults);
+    let points = Vec::from_iter(points.filter_map(|fault| fault.call.as_ref()));
+    let Some(first) = points.first() else {
+        let batches = || trial.history.batches_of(input);
+        let is_written = |topic| {
+            batches().any(|batch| batch.to.topic == topic && batch.acknowledged().is_some())
+        };
+        let failed = batches()
+            .rfind(|batch| batch.failure().is_some() && !is_written(batch.to.topic.clone()));
+        return failed.map(|batch| Accepted::send_to(&batch.to.topic));
+    };
+    let failures = failures_for(trial, input, faults);
+    let hit = points.iter().find(|point| failures.iter().any(|call| point.has_operation_of(call)));
+    // An outage begins at one call, and then fails the others too.
+    let has_outage = faults.iter().any(|fault| fault.action.class() == Class::Outages);
+    Some(match failures.first() {
+        Some(other) if has_outage && hit.is_none() => other.operation.to_string(),
+        _ => hit.unwrap_or(first).operation.clone(),
+    })
 }
 
 impl Acceptance {
@@ -42,18 +119,28 @@ impl Acceptance {
         }
         let log = TrialLog::new(trial);
         let affected = affected_inputs(baseline, &trial.history, judgment, kind);
-        let places = Vec::from_iter(affected.iter().map(|affected| log.place_for(affected.input)));
-        let all = affected.iter().zip(&places);
-        for (affected, place) in all.clone() {
-            let round = round_at(&trial.rounds, affected.at).max(*round);
-            let faults = trial.faults_in(round..=round);
+        let faults_at = |at| {
+            let round = round_at(&trial.rounds, at).max(*round);
+            trial.faults_in(round..=round)
+        };
+        let points = Vec::from_iter(affected.iter().map(|affected| FailurePoint {
+            place: log.place_for(affected.input),
+            call: failed_call(trial, affected.input, &faults_at(affected.at)),
+        }));
+        let all = affected.iter().zip(&points);
+        for (affected, FailurePoint { place, call }) in all.clone() {
             // One logged error may stand for a batch, and a long log is cut.
-            let mut alike = all.clone().filter(|(other, _)| {
-                other.outputs == affected.outputs && other.cause == affected.cause
+            let mut alike = all.clone().filter(|(other, point)| {
+                let may_be_same_call = call.is_none() || point.call == *call;
+                other.outputs == affected.outputs
+                    && other.cause == affected.cause
+                    && may_be_same_call
             });
-            let place = place.as_ref().or_else(|| alike.find_map(|(_, place)| place.as_ref()));
-            match accepted.iter().position(|entry| entry.matches(affected, place, &faults)) {
-                Some(index) => _ = acceptance.entries.insert(index),
+            let place = place.clone().or_else(|| alike.find_map(|(_, point)| point.place.clone()));
+            let point = FailurePoint { place, call: call.clone() };
+            let faults = faults_at(affected.at);
+            match accepted.iter().position(|entry| entry.matches(affected, &point, &faults)) {
+                Some(index) => acceptance.entries.0.entry(index).or_default().extend(point.call),
                 None => _ = acceptance.other_input.get_or_insert(affected.input),
             }
         }

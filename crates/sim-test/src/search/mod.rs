@@ -46,7 +46,7 @@ use crate::secrets::Secrets;
 use crate::spec::Test;
 use crate::trial::{Context, Shared, run_setup};
 use crate::undecided::ReasonId;
-pub use accept::is_acceptable;
+pub use accept::{failed_call, is_acceptable};
 pub use confirm::{Suspect, suspects};
 pub use error::SearchError;
 use fallback::Fallback;

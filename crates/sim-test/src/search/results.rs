@@ -1,11 +1,12 @@
 //! What a test has found out, and the reasons why it cannot hold. A recording gives the same.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::accept::Matches;
 use super::{Measurement, Suspect, Times};
 use crate::baseline::Baseline;
 use crate::blind_spots::blind_spots;
@@ -124,8 +125,8 @@ pub struct Results {
     pub has_doubts: bool,
     /// The confirmed ones come first.
     pub findings: Vec<Finding>,
-    /// The indexes of the entries of `accept` that a violation has matched.
-    pub accepted: BTreeSet<usize>,
+    /// The entries of `accept` that a violation has matched.
+    pub accepted: Matches,
     pub undecided: Vec<Undecided>,
     /// A trial to show if the test holds.
     pub sample: Option<Example>,
@@ -139,7 +140,7 @@ pub struct Results {
 
 impl Results {
     pub fn add_accepted(&mut self, suspects: &[Suspect]) {
-        self.accepted.extend(suspects.iter().flat_map(|suspect| &suspect.acceptance.entries));
+        suspects.iter().for_each(|suspect| self.accepted.add(suspect));
     }
 
     /// Adds the discovered topics, and the doubts that remain about them.

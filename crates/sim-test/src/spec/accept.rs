@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use strum::VariantArray as _;
 
 use super::{cause_hint, one_or_many, skippable_names};
-use crate::code::Place;
+use crate::code::{FailurePoint, Place};
 use crate::diagnosis::{AffectedInput, Cause, Diagnosis};
 use crate::fault::{Action, Class, Fault, main_fault};
 
@@ -21,14 +21,20 @@ pub struct Accepted {
     /// The outputs that may be affected, as the report names them. Without any, all may be.
     #[serde(default, deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     output: Vec<String>,
-    /// The call that the fault hits, such as `INSERT payments`.
-    call: Option<String>,
+    /// The calls that may have failed, such as `INSERT payments`. Without any, all may have.
+    call: Option<Calls>,
     /// Kinds or classes of faults.
     #[serde(deserialize_with = "one_or_many")]
     fault: Vec<String>,
     #[serde(default)]
     reason: String,
 }
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(transparent)]
+struct Calls(
+    #[serde(deserialize_with = "one_or_many", serialize_with = "one_without_list")] Vec<String>,
+);
 
 fn one_without_list<S: Serializer>(names: &[String], serializer: S) -> Result<S::Ok, S::Error> {
     match names {
@@ -52,15 +58,19 @@ pub enum InvalidEntry {
 }
 
 impl Accepted {
+    /// Names the sends to a topic as a call.
+    pub fn send_to(topic: &str) -> String {
+        format!("Produce {topic}")
+    }
+
     /// Returns the entry for a finding, without a reason. It needs a fault.
-    pub fn of(diagnosis: &Diagnosis, place: Option<&Place>, faults: &[Fault]) -> Option<Accepted> {
+    pub fn of(diagnosis: &Diagnosis, point: FailurePoint, faults: &[Fault]) -> Option<Accepted> {
         let fault = main_fault(faults)?;
-        let call = fault.call.as_ref().filter(|_| place.is_none());
         Some(Accepted {
             cause: vec![diagnosis.cause_in_trial().id().into()],
             output: diagnosis.outputs.clone(),
-            place: place.map(Place::to_string),
-            call: call.map(|point| point.operation.clone()),
+            place: point.place.as_ref().map(Place::to_string),
+            call: point.call.map(|call| Calls(vec![call])),
             fault: vec![fault.action.name().into()],
             reason: String::new(),
         })
@@ -89,20 +99,33 @@ impl Accepted {
     pub fn matches_faults(&self, faults: &[Fault]) -> bool {
         faults.iter().any(|fault| {
             let names = [fault.action.name(), fault.action.class().name()];
-            let call = fault.call.as_ref().map(|point| &point.operation);
             self.fault.iter().any(|name| names.contains(&name.as_str()))
-                && (self.call.is_none() || self.call.as_ref() == call)
         })
+    }
+
+    pub const fn names_call(&self) -> bool {
+        self.call.is_some()
+    }
+
+    fn matches_call(&self, affected: &AffectedInput, failed: Option<&String>) -> bool {
+        let Some(Calls(calls)) = &self.call else { return true };
+        match failed {
+            Some(failed) => calls.contains(failed),
+            // A send can also time out in the client, where the test does not see it.
+            None => {
+                affected.outputs.iter().any(|output| calls.contains(&Accepted::send_to(output)))
+            }
+        }
     }
 
     /// An entry without a place matches only a failure without one.
     pub fn matches(
         &self,
         affected: &AffectedInput,
-        place: Option<&Place>,
+        point: &FailurePoint,
         faults: &[Fault],
     ) -> bool {
-        let is_same_place = match (&self.place, place) {
+        let is_same_place = match (&self.place, &point.place) {
             (Some(given), Some(place)) => *given == place.file || *given == place.to_string(),
             (given, place) => given.is_none() && place.is_none(),
         };
@@ -111,6 +134,7 @@ impl Accepted {
         self.cause.iter().any(|name| name == affected.cause.id())
             && has_outputs
             && is_same_place
+            && self.matches_call(affected, point.call.as_ref())
             && self.matches_faults(faults)
     }
 
@@ -122,9 +146,24 @@ impl Accepted {
 impl Display for Accepted {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.cause.join(" or "))?;
-        for place in self.place.iter().chain(&self.call) {
+        let calls = self.call.as_ref().map(|Calls(calls)| calls.join(" or "));
+        for place in self.place.iter().chain(&calls) {
             write!(f, " at {}", place.escape_debug())?;
         }
         write!(f, " after {}", self.fault.join(" or "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_recording_has_no_call_or_one_or_several() {
+        for call in ["None", r#"Some("GET /a")"#, r#"Some(["GET /a","PUT /b"])"#] {
+            let text = format!(r#"(cause:"a",place:None,call:{call},fault:["kill"],reason:"b")"#);
+            let entry: Accepted = ron::from_str(&text).unwrap();
+            assert_eq!(ron::to_string(&entry).unwrap(), text);
+        }
     }
 }
