@@ -112,7 +112,7 @@ pub fn add_log(effects: &mut Effects) {
     }
 }
 
-/// Shows what one input of each kind causes. The exit code says whether they had outputs.
+/// Shows what one input of each kind causes. The exit code says whether a search can begin.
 fn try_once(test: &Test, args: &TestArgs, output: &Output<'_>) -> Result<u8, CommandError> {
     let mut effects = match with_console(args.verbose, |console| try_inputs(test, console)) {
         Err(_) if progress::is_interrupted() => {
@@ -122,10 +122,11 @@ fn try_once(test: &Test, args: &TestArgs, output: &Output<'_>) -> Result<u8, Com
         result => result.map_err(|error| CommandError::Test(error.to_string()))?,
     };
     add_log(&mut effects);
-    if effects.has_outputs {
+    let is_ready = effects.has_outputs && !effects.has_rule_problem;
+    if is_ready {
         effects.add_row("next", "this is no verdict; to test with faults, leave out --try".into());
     }
-    let verdict = if effects.has_outputs { Verdict::Held } else { Verdict::Undecided };
+    let verdict = if is_ready { Verdict::Held } else { Verdict::Undecided };
     Ok(output.write(CommandReport::new(verdict, effects.text(), effects.json()))?)
 }
 

@@ -21,7 +21,8 @@ fn is_similar(wanted: &str, present: &str) -> bool {
     let are_names_alike = names.all(|(one, other)| {
         one.len() >= MIN_MISSPELLED_LENGTH && one.chars().next() == other.chars().next()
     });
-    lacks_parent || (are_names_alike && is_misspelled(&wanted, &[&present]))
+    let has_same_depth = wanted.split('.').count() == present.split('.').count();
+    lacks_parent || (has_same_depth && are_names_alike && is_misspelled(&wanted, &[&present]))
 }
 
 /// Returns the field that was probably meant by a path which no document had.

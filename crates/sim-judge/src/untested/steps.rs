@@ -1,9 +1,7 @@
 //! Finds the steps that the application never accepted, and the copies that could not compete.
 
-use std::collections::BTreeSet;
-
 use crate::call::Call;
-use crate::history::{History, Slot, StepResult};
+use crate::history::{History, Slot, StepEvent, StepResult};
 use crate::rules::names::is_dead_letter;
 use crate::scope::Scope;
 use crate::undecided::{ReasonId, UndecidedReason};
@@ -54,29 +52,42 @@ fn rejection(scope: &Scope, history: &History, input: usize) -> Option<String> {
     Some(format!("had no effect, and logged `{error}`"))
 }
 
+/// Returns the first failed step of a sequence, if no entity got to the end of that sequence.
+fn common_failure<'a>(history: &'a History, slot: &Slot) -> Option<&'a StepEvent> {
+    let steps = &history.steps;
+    let entities = (slot.entity.start..history.inputs.len()).step_by(steps.slots.len());
+    let mut failures = entities.map(|entity| {
+        steps
+            .events
+            .iter()
+            .find(|event| event.entity == entity && event.result == StepResult::Failed)
+    });
+    failures.next()?.filter(|_| failures.all(|failure| failure.is_some()))
+}
+
+fn always_rejected(scope: &Scope, history: &History, step: &Step<'_>) -> Option<UndecidedReason> {
+    let Step { slot, name, inputs } = step;
+    // After a step has failed, the later inputs of its entity are not even sent.
+    if let Some(event) = common_failure(history, slot) {
+        return Some(ReasonId::StepFailed.with(format!("without faults, {}", event.text)));
+    }
+    let mut rejections = inputs.iter().map(|input| rejection(scope, history, *input));
+    let first = rejections.next()??;
+    (!slot.may_be_rejected && rejections.all(|rejection| rejection.is_some())).then(|| {
+        ReasonId::StepAlwaysRejected.with(format!(
+            "without faults, {name} was always rejected: it {first}; correct the step, or set \
+             may-be-rejected = true in it if that is intended"
+        ))
+    })
+}
+
 /// Returns a reason for the first step of each sequence that was rejected for every entity.
 pub fn rejected_steps(scope: &Scope, history: &History) -> Vec<UndecidedReason> {
-    let mut sequences = BTreeSet::new();
-    let reasons = steps(history).filter_map(|Step { slot, name, inputs }| {
-        let rejections = inputs.iter().map(|input| rejection(scope, history, *input));
-        let first = rejections.collect::<Option<Vec<String>>>()?.into_iter().next()?;
-        if slot.may_be_rejected || !sequences.insert(slot.entity.start) {
-            return None;
-        }
-        // After a step has failed, the later inputs of its entity are not even sent.
-        let mut failures =
-            history.steps.events.iter().filter(|event| event.result == StepResult::Failed);
-        let failure =
-            failures.find(|event| history.steps.position(event.entity) == slot.entity.start);
-        Some(match failure {
-            Some(event) => ReasonId::StepFailed.with(format!("without faults, {}", event.text)),
-            None => ReasonId::StepAlwaysRejected.with(format!(
-                "without faults, {name} was always rejected: it {first}; correct the step, or set \
-                 may-be-rejected = true in it if that is intended"
-            )),
-        })
-    });
-    reasons.collect()
+    let all = Vec::from_iter(steps(history));
+    let sequences = all.chunk_by(|one, next| one.slot.entity == next.slot.entity);
+    sequences
+        .filter_map(|steps| steps.iter().find_map(|step| always_rejected(scope, history, step)))
+        .collect()
 }
 
 /// Returns a note for each step whose copies always went to one partition. That is no mistake if

@@ -1,8 +1,9 @@
-//! The tests of invariants need a database, and are with the queries in `seedlog-sim-test`.
+//! The tests of queries need a database, and are in `seedlog-sim-test`.
 
 use super::*;
-use crate::fixtures::{Builder, Sent};
-use crate::history::{Slot, Submission};
+use crate::fixtures::{Builder, Sent, copier};
+use crate::history::{Conversion, Sample, Slot, StepEvent, StepResult, Submission, ValueType};
+use crate::invariant::{Condition, Invariant, Mentions, Requirement};
 use crate::undecided::ReasonId;
 
 /// The inputs of the second step.
@@ -47,6 +48,39 @@ fn a_record_is_rejected_if_it_only_logs_an_error_or_becomes_a_dead_letter() {
         run.send(1..2, Sent::Written);
         assert_eq!(mistakes(&Scope::default(), &run.history), []);
     }
+}
+
+#[test]
+fn a_command_that_fails_for_every_entity_is_a_mistake() {
+    let mut history = entities().history;
+    for entity in [0, 3] {
+        assert_eq!(mistakes(&Scope::default(), &history), []);
+        let at = history.active;
+        let text = "step 3 exited with code 1".into();
+        history.steps.events.push(StepEvent { at, entity, result: StepResult::Failed, text });
+    }
+    assert_eq!(mistakes(&Scope::default(), &history)[0].id, ReasonId::StepFailed);
+}
+
+#[test]
+fn a_table_that_only_a_fault_fills_is_enough_for_a_search() {
+    let mut baseline = copier();
+    let requirements = vec![Requirement::Rows { probe: 0, tables: vec!["refunds".into()] }];
+    baseline.scope.invariants.push(Invariant {
+        name: "rule".into(),
+        condition: Condition::Never,
+        is_embedded: false,
+        mentions: Mentions { requirements, ..Mentions::default() },
+    });
+    baseline.history.evaluations.samples.insert(0, Sample::default());
+    assert_eq!(mistakes(&baseline.scope, &baseline.history), []);
+    assert!(warnings(&baseline)[0].contains("`refunds`"));
+    let mut trials = Evaluations::default();
+    assert_eq!(after_trials(&baseline, &trials, true)[0].id, ReasonId::EmptyTableInQuery);
+    assert_eq!(after_trials(&baseline, &trials, false), []);
+    let number = ValueType { text: None, conversion: Conversion::Never };
+    trials.samples.entry(0).or_default().types.insert(number);
+    assert_eq!(after_trials(&baseline, &trials, true), []);
 }
 
 #[test]

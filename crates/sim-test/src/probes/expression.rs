@@ -23,6 +23,8 @@ pub struct JsonPath {
     pub path: String,
     /// Whether the query only asks if it is there.
     pub is_presence_test: bool,
+    /// The number that the same literal compares it with, as in `'$.total < 0'`.
+    pub compared_number: Option<String>,
 }
 
 impl JsonPath {
@@ -30,7 +32,13 @@ impl JsonPath {
         let names = path.split(|next: char| "$.,[]{}'\"*#".contains(next)).map(str::trim);
         let names = names.filter(|name| name.contains(char::is_alphabetic));
         let path = Vec::from_iter(names).join(".");
-        JsonPath { expression, document: text_of(document), path, is_presence_test: false }
+        JsonPath {
+            expression,
+            document: text_of(document),
+            path,
+            is_presence_test: false,
+            compared_number: None,
+        }
     }
 
     fn followed_by(self, rest: &[Token]) -> JsonPath {
@@ -94,7 +102,10 @@ fn path_language(document: &[Token], literal: &Token) -> Option<JsonPath> {
     // The last name before a parenthesis is a method.
     let path = if filter.starts_with('(') { path.rsplit_once('.')?.0 } else { path };
     let expression = format!("jsonb_path_query_first({}, '{path}')", text_of(document));
+    let operand = filter.trim_matches(|next: char| " ?(@<>=!)".contains(next));
+    let is_number = !filter.starts_with('(') && operand.parse::<f64>().is_ok();
     Some(JsonPath {
+        compared_number: is_number.then(|| operand.into()),
         is_presence_test: filter.is_empty(),
         ..JsonPath::new(expression, document, path)
     })
@@ -121,7 +132,11 @@ fn function(tokens: &[Token]) -> Option<JsonPath> {
 fn contained_keys(document: &[Token], literal: &Token) -> Vec<JsonPath> {
     let object: Map<String, Value> = serde_json::from_str(literal.unquoted()).unwrap_or_default();
     let text = text_of(document);
-    object.keys().map(|key| JsonPath::new(format!("{text} -> '{key}'"), document, key)).collect()
+    let paths = object.iter().map(|(key, value)| JsonPath {
+        compared_number: value.as_number().map(ToString::to_string),
+        ..JsonPath::new(format!("{text} -> '{key}'"), document, key)
+    });
+    paths.collect()
 }
 
 /// Returns the paths whose operator or function is at an index.

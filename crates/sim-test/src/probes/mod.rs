@@ -38,14 +38,19 @@ pub struct Analysis {
     has_condition: bool,
 }
 
-fn literal_type(tokens: &[Token]) -> Option<ValueType> {
+fn literal_type(tokens: &[Token], dialect: Dialect) -> Option<ValueType> {
     let text = match tokens {
         [only] if only.kind == Kind::Text => Some(TextForm::of(only.unquoted())),
         [only] if only.kind == Kind::Number || only.is("true false") => None,
         [sign, number] if sign.is("- +") && number.kind == Kind::Number => None,
         _ => return None,
     };
-    Some(ValueType { text, conversion: Conversion::Never })
+    // PostgreSQL gives a quoted literal the type of the other operand.
+    let is_untyped = text.is_some() && dialect == Dialect::Postgres;
+    Some(ValueType {
+        text,
+        conversion: if is_untyped { Conversion::ToNumber } else { Conversion::Never },
+    })
 }
 
 /// Returns whether the innermost select applies one condition to all rows that it selects.
@@ -178,13 +183,25 @@ impl Analysis {
     }
 
     fn add_path(&mut self, path: JsonPath, scope: &Scope<'_>) {
-        let JsonPath { expression, document, path, is_presence_test } = path;
+        let JsonPath { expression, document, path, is_presence_test, compared_number } = path;
         // Such a rule forbids or demands the field itself.
         if is_presence_test && has_one_condition(scope) {
             return;
         }
         let is_optional = is_presence_test || self.condition == Condition::Sometimes;
         let probe = self.add_probe(scope.queries(&expression, Some(&document)), !is_optional);
+        if let Some(number) = compared_number {
+            let literal = ValueType { text: None, conversion: Conversion::Never };
+            self.requirements.push(Requirement::Comparable(crate::invariant::Comparison {
+                operands: [
+                    Operand { text: path.clone(), values: Values::Probe(probe) },
+                    Operand { text: number, values: Values::Literal(literal) },
+                ],
+                is_ordering: false,
+                is_same_column: false,
+                applies_to_all_rows: false,
+            }));
+        }
         self.requirements.push(Requirement::Field { probe, path, is_optional });
     }
 
@@ -201,7 +218,7 @@ impl Analysis {
         // A rule may exclude the empty string for any type.
         let values = if text.is_empty() || text == "''" {
             return None;
-        } else if let Some(literal) = literal_type(tokens) {
+        } else if let Some(literal) = literal_type(tokens, self.dialect) {
             Values::Literal(literal)
         } else {
             let mut queries = scope.queries(&text, None);
@@ -219,7 +236,8 @@ impl Analysis {
             mentions(select.clauses, "or when iif filter") || mentions(select.columns, "when iif")
         });
         // A list such as `(1, '1')` allows for both types.
-        let literals = comparison.right.iter().filter_map(|tokens| literal_type(tokens));
+        let literals =
+            comparison.right.iter().filter_map(|tokens| literal_type(tokens, self.dialect));
         if BTreeSet::from_iter(literals.map(|literal| literal.text.is_some())).len() > 1
             && !comparison.is_ordering
         {

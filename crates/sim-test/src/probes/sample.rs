@@ -26,11 +26,11 @@ impl Dialect {
                 "(?) as probed, typeof(?) in ('text', 'blob') as is_text, case typeof(?) \
                  when 'text' then (?) = (?) + 0 else (?) > '-1e300' end as converts"
             }
-            // A quoted literal gets the type of the other side, unless that is a string in JSON.
+            // Only within `jsonb` can text meet a number. Any other such query is an error.
             Dialect::Postgres => {
                 "(?)::text as probed, pg_typeof(?)::text in ('text', 'character varying', \
                  'character') or (?)::text like '\"%' as is_text, \
-                 (?)::text not like '\"%' as converts"
+                 pg_typeof(?)::text <> 'jsonb' as converts"
             }
             Dialect::Mysql => {
                 "(?) as probed, json_array(?) like '[\"%' as is_text, \

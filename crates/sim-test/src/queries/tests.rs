@@ -1,13 +1,13 @@
 //! Runs the probes of many queries on one set of data, and judges them.
 
+use seedlog_sim_judge::untested::{missing_data, mistakes_in};
 use seedlog_stores::{ResultColumn, ResultSet, ValueKind};
 
 use super::sqlite::{Sqlite, query_error};
 use crate::history::Evaluations;
-use crate::invariant::{Condition, Invariant, Mentions};
+use crate::invariant::{Condition, Invariant, Mentions, Requirement};
 use crate::probes::{Analysis, Dialect, Probe};
 use crate::undecided::{ReasonId, UndecidedReason};
-use seedlog_sim_judge::untested::{missing_data, mistakes_in};
 
 const BALANCE: &str = r#"{"id":"7","balance":"-20.00","limit":"100","cents":-2000,"ok":true,
     "note":null,"day":"2024-01-02","order":{"totalCents":5},"items":[{"price":"1.50"}]}"#;
@@ -106,7 +106,7 @@ fn only_a_misspelled_path_is_certain_before_the_faults() {
     for path in ["cent", "Cents", "totalCents", "$.order.total_cents"] {
         assert!(reasons(path).mistakes[0].text.contains("did you mean"), "{path}");
     }
-    for path in ["retries", "note", "$.refund.cents", "ip"] {
+    for path in ["retries", "note", "$.refund.cents", "$.order.x", "ip"] {
         assert_eq!(reasons(path).mistakes, []);
         assert_eq!(reasons(path).missing.len(), 1);
     }
@@ -227,6 +227,25 @@ fn a_sometimes_query_must_be_able_to_return_nothing() {
         select * from ledger where amount > 0;
         value ->> 'retries' > 0;";
     expect(Condition::Sometimes, None, sound);
+}
+
+#[test]
+fn the_paths_of_other_dialects_are_recognized() {
+    for condition in [
+        "(d.doc::jsonb #>> '{order,total}')::int < 0",
+        "doc['order']['total']::int < 0",
+        "jsonb_extract_path_text(doc, 'order', 'total') = 'x'",
+        "doc @@ '$.order.total.double() < 0'",
+        "jsonb_path_exists(doc, '$.order[*].total ? (@ < 0)')",
+        "json_value(`doc`, \"$.order.total\" returning signed) < 0",
+    ] {
+        let sql = format!("select * from docs d where {condition}");
+        let all = Analysis::of(&sql, Condition::Never, Dialect::Postgres, 0).requirements;
+        let has_path = all.iter().any(|requirement| {
+            matches!(requirement, Requirement::Field { path, .. } if path == "order.total")
+        });
+        assert!(has_path, "{condition}: {all:?}");
+    }
 }
 
 proptest::proptest! {

@@ -102,14 +102,15 @@ pub fn first_run(test: &Test, console: &Console<'_>) -> Result<Discovery, FirstR
     })
 }
 
-fn try_steps(context: &Context<'_>, console: &Console<'_>) -> Result<Effects, SearchError> {
+/// Makes one run without faults, with the steps and the invariants.
+fn try_rules(context: &Context<'_>, console: &Console<'_>) -> Result<Effects, SearchError> {
     let can_skip = fallback::check_system(context.test).is_ok();
     let context =
         &Context { clock: if can_skip { context.clock } else { ClockKind::Real }, ..*context };
     let trial = |_: usize, is_aborted: &dyn Fn() -> bool| {
         Ok(run_without_faults(context, is_aborted, &|_| {})?)
     };
-    let trial = scheduler::run_one(console, "waiting for the effects of the steps", &trial)?;
+    let trial = scheduler::run_one(console, "waiting for the effects of the inputs", &trial)?;
     let obstacle = (trial.end != End::Settled)
         .then(|| advice::obstacle(context.test, &trial, Failure::Unfinished));
     Ok(Effects::new(context.test, context.inputs, &trial, obstacle.as_ref()))
@@ -124,9 +125,14 @@ pub fn try_inputs(test: &Test, console: &Console<'_>) -> Result<Effects, FirstRu
     test.sends_one_of_each = true;
     run(&test, console, |context, console| {
         if context.test.has_steps() {
-            return try_steps(context, console);
+            return try_rules(context, console);
         }
         let found = discover(context, console)?;
+        // Discovery runs no queries, because its inputs may go to the wrong topics.
+        if found.choice.is_usable && found.run.has_outputs() && !found.test.queries.is_empty() {
+            let inputs = crate::inputs::build(&found.test, context.workspace)?;
+            return try_rules(&Context { test: &found.test, inputs: &inputs, ..*context }, console);
+        }
         Ok(Effects::new(&found.test, &found.inputs, &found.trial, obstacle(&found).as_ref()))
     })
 }
