@@ -1,27 +1,112 @@
-//! The conditions of the causes that lie between Kafka and a database, an API or another store.
+//! The symptoms in the calls to a database, an API or another store.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
-use seedlog_catalog::stores::S3;
 
+use super::duplicate::RepeatedWork;
 use super::step::{Step, is_poll};
-use super::{Cause, Detail, Evidence, Explanation, explained, explained_with};
-use crate::call::{Access, Call, Operation, Protocol, TableName};
-use crate::claim::Kind;
-use crate::event::EventKind;
-use crate::history::{Batch, Commit, Destination, History, Name, Submission, Trace};
+use super::symptoms::Symptoms;
+use super::{Cause, Detail, Evidence, Explanation};
+use crate::call::{Access, Call, Operation, Protocol};
+use crate::history::{Batch, Commit, Destination, EventKind, History, Name, Submission, Trace};
 use crate::instance::Instance;
-use crate::verdict::{Problem, unfinished};
+use crate::verdict::Problem;
 
 /// When an instance declared an input done, with a commit or a response.
-struct Completion<'a> {
-    at: Instant,
-    by: &'a Instance,
+#[derive(Clone, Copy)]
+pub(super) struct Completion<'a> {
+    pub at: Instant,
+    pub by: &'a Instance,
     /// `None` for a response.
-    commit: Option<&'a Commit>,
+    pub commit: Option<&'a Commit>,
+}
+
+/// The calls for an input since it reached the step that lost it.
+pub(super) struct LostCalls<'a> {
+    pub input: usize,
+    pub step: Option<Step<'a>>,
+    pub destination: Destination,
+    pub calls: Vec<&'a Call>,
+    /// The last attempt to write the output.
+    pub write: Option<&'a Call>,
+    /// Whether the input is a request that has failed halfway, which nothing repeats.
+    pub is_failed_request: bool,
+    pub done: Option<Completion<'a>>,
+}
+
+/// A call with the idempotency key of an earlier one.
+pub(super) struct KnownKey<'a> {
+    pub call: &'a Call,
+    pub is_of_same_input: bool,
+}
+
+/// An input that was declared done, and whose missing output was never sent to Kafka.
+#[derive(Clone, Copy)]
+pub(super) struct Unwritten<'a> {
+    pub input: usize,
+    pub step: Option<Step<'a>>,
+    pub done: Completion<'a>,
+    /// The call that ended the last attempt.
+    pub failed: Option<&'a Call>,
+    /// Whether the output is a call that never took effect.
+    pub is_unwritten: bool,
+    /// Whether the instance got that failure first, and went on.
+    pub is_skipped: bool,
+}
+
+/// The same if a call has failed, and the input was committed.
+pub(super) struct FailedCall<'a> {
+    pub input: usize,
+    pub step: Option<Step<'a>>,
+    pub commit: &'a Commit,
+    pub at: Instant,
+    pub is_unwritten: bool,
+    pub is_skipped: bool,
+}
+
+impl<'a> FailedCall<'a> {
+    fn new(unwritten: Unwritten<'a>) -> Option<FailedCall<'a>> {
+        let Unwritten { input, step, done, failed, is_unwritten, is_skipped } = unwritten;
+        Some(FailedCall {
+            input,
+            step,
+            commit: done.commit?,
+            at: failed?.at,
+            is_unwritten,
+            is_skipped,
+        })
+    }
+
+    /// Returns `None` if a later commit would have been enough to repeat the call.
+    pub(super) fn explain_if_ignored(
+        &self,
+        evidence: &Evidence<'_>,
+        cause: Cause,
+    ) -> Option<Explanation> {
+        let found = Explanation::new(cause, &self.commit.by);
+        if self.is_skipped {
+            return Some(found);
+        }
+        let is_ignored =
+            self.is_unwritten && evidence.has_ignored_failure(&self.commit.by, self.at);
+        is_ignored.then(|| found.with_detail(Detail::AfterEarlyCommit))
+    }
+}
+
+/// The calls to an API that have taken effect for one input, if there are too many.
+pub(super) struct RepeatedRequests<'a> {
+    pub route: Operation,
+    pub all: Vec<&'a Call>,
+    pub last: &'a Call,
+}
+
+/// The last call with which the work for an input was done again in a store.
+pub(super) struct RepeatedCall<'a> {
+    pub input: usize,
+    pub last: &'a Call,
 }
 
 /// Returns the committed call that deleted or marked the outbox row of an input.
@@ -29,9 +114,10 @@ pub fn outbox_removal(history: &History, input: usize) -> Option<&Call> {
     let poll = history.calls_of(input).rfind(|call| is_poll(history, call, input))?;
     let later = history.calls.iter().filter(|call| call.by == poll.by && call.at >= poll.at);
     later.filter(|call| call.has_effect()).find(|call| {
-        matches!(call.operation.access, Access::Delete | Access::Update)
-            && call.operation.has_same_object(&poll.operation)
-            && (call.inputs.is_empty() || call.inputs.contains(&input))
+        let changes_outbox = matches!(call.operation.access, Access::Delete | Access::Update)
+            && call.operation.has_same_object(&poll.operation);
+        let may_be_for_input = call.inputs.is_empty() || call.inputs.contains(&input);
+        changes_outbox && may_be_for_input
     })
 }
 
@@ -43,58 +129,8 @@ fn is_first_step(trace: &Trace, step: Option<Step<'_>>) -> bool {
     })
 }
 
-/// Explains a request that has failed halfway, which nothing repeats. One transaction can prevent
-/// that only if all its writes go to one database.
-fn kind_of_partial_request(trace: &Trace, destination: &Destination, calls: &[&Call]) -> Cause {
-    let is_in_database = destination.table().is_some()
-        && trace.records.is_empty()
-        && calls.iter().all(|call| call.operation.dependency == destination.location());
-    if is_in_database { Cause::SplitTransaction } else { Cause::DualWrite }
-}
-
-fn is_stream_acknowledgment(call: &Call) -> bool {
-    &*call.operation.verb == "XACK" && call.executed.is_some()
-}
-
-/// Returns whether a call has the ID that `XADD` has returned for an input, or that ID is unknown.
-fn may_name_entry(history: &History, call: &Call, input: usize) -> bool {
-    let additions = history.calls_of(input).filter(|other| &*other.operation.verb == "XADD");
-    let ids = Vec::from_iter(additions.flat_map(|addition| addition.received.values()));
-    ids.is_empty() || call.sent.values().any(|field| ids.contains(&field))
-}
-
 pub fn is_command(call: &Call) -> bool {
     call.operation.product().is_some_and(|product| !product.is_relational())
-}
-
-/// Returns whether one operation of an instance failed in several transactions.
-fn has_failed_repeatedly(calls: &[&Call], instance: &Instance) -> bool {
-    let failed = calls.iter().filter(|call| call.by == *instance && call.failure.is_some());
-    failed.clone().any(|call| {
-        let same = failed.clone().filter(|other| other.operation == call.operation);
-        let attempts: BTreeSet<u64> = same.map(|other| other.transaction).collect();
-        // The drivers of stores without SQL repeat a command once by themselves.
-        attempts.len() > 1 + usize::from(is_command(call))
-    })
-}
-
-/// Explains an output that a redelivery left out because it found an earlier write.
-fn explain_marker(marker: &Call, destination: &Destination, step: Option<Step<'_>>) -> Explanation {
-    let is_in_database = marker.operation.protocol == Protocol::Store;
-    let is_result = is_in_database && marker.expiry.is_none();
-    if is_result && matches!(destination, Destination::Topic(_) | Destination::Route(_)) {
-        return Explanation::at_call(Cause::DualWrite, marker);
-    }
-    let detail = step
-        .and_then(|step| step.operation())
-        .filter(|work| is_in_database && work.dependency == marker.operation.dependency)
-        .map(|work| Detail::SkippedWrite { marker: marker.operation.clone(), work: work.clone() });
-    let store = destination.table().map(|table| TableName::parse(table).product);
-    Explanation {
-        detail,
-        store,
-        ..Explanation::new(Cause::MarkerInSeparateTransaction, &marker.by)
-    }
 }
 
 impl<'a> Evidence<'a> {
@@ -113,7 +149,7 @@ impl<'a> Evidence<'a> {
     }
 
     /// Returns the calls for an input since it reached a step.
-    fn calls_at(&self, input: usize, step: Option<Step<'a>>) -> Vec<&'a Call> {
+    pub(super) fn calls_at(&self, input: usize, step: Option<Step<'a>>) -> Vec<&'a Call> {
         let topic = step.and_then(|step| step.input_topic());
         let mut fetches = self.history.inputs[input].fetches.iter();
         let fetch = fetches.find(|fetch| Some(&fetch.topic) == topic);
@@ -130,147 +166,66 @@ impl<'a> Evidence<'a> {
             .collect()
     }
 
-    /// Explains a missing output by the calls for its input.
-    pub(super) fn explain_loss_by_calls(
+    /// Returns what the calls for an input show about its missing output.
+    pub(super) fn call_symptoms(
         &self,
         input: usize,
         destination: &Destination,
         step: Option<Step<'a>>,
-    ) -> Option<Explanation> {
+    ) -> Symptoms<'a> {
         let history = self.history;
         let trace = &history.inputs[input];
-        let calls = self.calls_at(input, step);
         let sent =
             history.batches_of(input).rfind(|batch| Some(&batch.to.topic) == destination.topic());
+        if sent.is_some_and(|batch| self.is_lost_by_producer(batch)) {
+            return self.symptoms();
+        }
         let write = history.calls_of(input).rfind(|call| match step {
             Some(step) => step.is_attempted_by(call),
             None => destination.is_written_by(call),
         });
-        let conflict = calls.last().copied().filter(|call| call.has_key_conflict);
-        if sent.is_some_and(|batch| self.is_lost_by_producer(batch)) {
-            return None;
-        } else if let Some(call) = conflict.or(write).or(calls.last().copied())
-            && let Some(cause) = self.misused_key(call, input)
-        {
-            return explained(cause, &call.by);
-        } else if let Some(read) = self.unclaimed_read(input, step) {
-            return Some(Explanation::at_call(Cause::PendingEntryNotClaimed, read));
-        } else if let Some(removal) = outbox_removal(history, input)
-            && step.is_none_or(|step| step.input_topic().is_none())
-            && self.is_relayed(input, destination)
-        {
-            return explained(self.kind_of_early_removal(input, destination, removal), &removal.by);
-        }
-        if trace.failure().is_some() && is_first_step(trace, step) {
-            let cause = kind_of_partial_request(trace, destination, &calls);
-            return Some(Explanation::at_call(cause, calls.first()?));
-        }
-        let done = self.completion(input, step)?;
-        let attempted = sent.map(|batch| batch.at).or(write.map(|call| call.at));
-        if let found @ Some(_) = self.explain_by_store(input, step, write, &done) {
-            return found;
-        } else if let Some(marker) = self.blocking_marker(&calls, destination, attempted, &done) {
-            return Some(explain_marker(marker, destination, step));
-        } else if sent.is_some() {
-            return None;
-        }
-        let is_unwritten = match step {
-            Some(step) => step.operation().is_some(),
-            None => destination.topic().is_none() && !write.is_some_and(Call::has_effect),
+        let is_failed_request = trace.failure().is_some() && is_first_step(trace, step);
+        let done = self.completion(input, step).filter(|_| !is_failed_request);
+        let lost = LostCalls {
+            input,
+            step,
+            destination: destination.clone(),
+            calls: self.calls_at(input, step),
+            write,
+            is_failed_request,
+            done,
         };
-        self.explain_completion(input, step, &done, is_unwritten)
-    }
-
-    /// Returns the read with which an instance took an entry of a Redis stream, if it then stopped
-    /// without an acknowledgment, and no instance read that entry again.
-    fn unclaimed_read(&self, input: usize, step: Option<Step<'a>>) -> Option<&'a Call> {
-        let history = self.history;
-        let read = history.calls_of(input).rfind(|call| call.has_polled(input))?;
-        let mut later = history.calls.iter().filter(|call| call.by == read.by && call.at > read.at);
-        let mut normal = self.baseline.history.calls.iter();
-        // Without any XACK, the reader may use NOACK, which leaves nothing pending.
-        let is_pending = &*read.operation.verb == "XREADGROUP"
-            && normal.any(is_stream_acknowledgment)
-            && !later
-                .any(|call| is_stream_acknowledgment(call) && may_name_entry(history, call, input));
-        (is_pending && step?.is_relay() && self.was_interrupted(&read.by)).then_some(read)
+        let attempted = sent.map(|batch| batch.at).or(write.map(|call| call.at));
+        let reads_topic = step.is_some_and(|step| step.input_topic().is_some());
+        let unwritten = self.unwritten(&lost).filter(|_| sent.is_none());
+        Symptoms {
+            known_key: self.known_key(&lost),
+            removal: outbox_removal(history, input)
+                .filter(|_| !reads_topic && self.is_relayed(input, destination)),
+            marker: done
+                .and_then(|done| self.blocking_marker(&lost.calls, destination, attempted, &done)),
+            unwritten,
+            failed_call: unwritten.and_then(FailedCall::new),
+            unrepeated: unwritten.and_then(|input| input.failed.filter(|_| input.is_skipped)),
+            calls: Some(lost),
+            ..self.symptoms()
+        }
     }
 
     /// Returns whether a batch got no error that the application could see. No call explains that.
-    fn is_lost_by_producer(&self, batch: &Batch) -> bool {
+    pub(super) fn is_lost_by_producer(&self, batch: &Batch) -> bool {
         batch.acks == Acks::None || batch.acknowledged().is_some() || self.is_overtaken(batch)
     }
 
-    /// Explains an outbox row that was deleted or marked although its output is missing.
-    fn kind_of_early_removal(
-        &self,
-        input: usize,
-        destination: &Destination,
-        removal: &Call,
-    ) -> Cause {
-        // Without faults, a later write marks the row, so this one has only claimed it.
-        let table = Destination::Table(removal.operation.object.clone());
-        if unfinished(self.baseline, self.history, input, &table).is_some() {
-            return Cause::Unknown;
-        }
-        match destination {
-            Destination::Table(_) => Cause::MarkerInSeparateTransaction,
-            Destination::Topic(_) | Destination::Route(_) | Destination::Sink => {
-                Cause::OutboxRemovedBeforeAck
-            }
-        }
-    }
-
-    /// Explains the loss of an object that a later one with its key has replaced.
-    pub(super) fn explain_overwritten_object(
-        &self,
-        input: usize,
-        destination: &Destination,
-    ) -> Option<Explanation> {
-        let is_put = |call: &&Call| {
-            call.operation.product() == Some(&S3)
-                && call.operation.access == Access::Insert
-                && call.has_effect()
-                && destination.is_written_by(call)
-        };
-        let own = self.history.calls_of(input).rfind(is_put)?;
-        // The first value of a request is the key of its object.
-        let later = self.history.calls.iter().filter(is_put).find(|call| {
-            call.committed >= own.committed
-                && call.keys.first() == own.keys.first()
-                && !call.inputs.contains(&input)
-        })?;
-        let text = format!("{} replaced that object with one that does not have it", later.by);
-        Some(
-            Explanation::at_call(Cause::OverwrittenObject, later).with_fact(later.committed?, text),
-        )
-    }
-
-    /// Explains a loss by a lock, or by how the missing `write` was sent.
-    fn explain_by_store(
-        &self,
-        input: usize,
-        step: Option<Step<'a>>,
-        write: Option<&Call>,
-        done: &Completion<'a>,
-    ) -> Option<Explanation> {
-        let mut calls = self.history.calls_of(input);
-        let last = calls.rfind(|call| call.by == *done.by && call.at <= done.at && !call.is_nested);
-        last.and_then(|last| self.explain_taken_lock(input, last))
-            .or_else(|| self.explain_partial_retry(write?))
-            .or_else(|| self.explain_unacknowledged(input, step?))
-    }
-
-    /// Explains why an instance finished an input without its output. `is_unwritten` says that the
-    /// output is a call that never took effect.
-    fn explain_completion(
-        &self,
-        input: usize,
-        step: Option<Step<'a>>,
-        done: &Completion<'a>,
-        is_unwritten: bool,
-    ) -> Option<Explanation> {
+    /// Returns what had become of the calls for an input when an instance finished it.
+    fn unwritten(&self, calls: &LostCalls<'a>) -> Option<Unwritten<'a>> {
         let history = self.history;
+        let LostCalls { input, step, write, .. } = *calls;
+        let done = calls.done.as_ref()?;
+        let is_unwritten = match step {
+            Some(step) => step.operation().is_some(),
+            None => calls.destination.topic().is_none() && !write.is_some_and(Call::has_effect),
+        };
         let failed = self.last_failure(input, done, step);
         // A client that closes may commit what it has fetched, although the error was not ignored.
         let is_interrupted = self.was_interrupted(done.by);
@@ -287,67 +242,7 @@ impl<'a> Evidence<'a> {
             || has_finished
             || history.calls.iter().any(|call| call.by == *done.by && call.at > done.at);
         let is_skipped = has_continued && failure.is_some_and(|failure| failure.at <= done.at);
-        let Some(commit) = done.commit else {
-            if is_skipped {
-                let detail = Some(Detail::SuccessResponse);
-                let general = explained_with(Cause::SwallowedError, done.by, detail)?;
-                return Some(general.narrowed_to(self.explain_unrepeated(failed?)));
-            }
-            let is_early = is_unwritten
-                && (failed.is_some() || is_interrupted)
-                && self.baseline_calls(input).next().is_some();
-            return if is_early { explained(Cause::ResponseBeforeAck, done.by) } else { None };
-        };
-        let Some(failed) = failed else {
-            let detail = self.closed_while_idle(input, commit).filter(|_| !is_interrupted)?;
-            return explained_with(Cause::SwallowedError, done.by, Some(detail));
-        };
-        // Other workers go on while the one whose call failed stops the process.
-        let is_overtaken = is_unwritten
-            && (is_interrupted || !is_skipped)
-            && step.is_some_and(|step| self.commits_highest_offset(&step, commit));
-        let cause = if is_overtaken {
-            Cause::HighestOffset
-        } else if !is_skipped && is_unwritten && self.has_ignored_failure(done.by, failed.at) {
-            let has_retried = has_failed_repeatedly(&self.calls_at(input, step), done.by);
-            let cause = if has_retried { Cause::RetriesExhausted } else { Cause::SwallowedError };
-            return explained_with(cause, done.by, Some(Detail::AfterEarlyCommit));
-        } else if !is_skipped {
-            is_unwritten.then_some(Cause::CommitBeforeProcessing)?
-        } else if has_failed_repeatedly(&self.calls_at(input, step), done.by)
-            || self.has_reconnected_repeatedly(commit, failed.at)
-        {
-            Cause::RetriesExhausted
-        } else {
-            let general = Explanation::new(Cause::SwallowedError, done.by);
-            return Some(general.narrowed_to(self.explain_unrepeated(failed)));
-        };
-        explained(cause, done.by)
-    }
-
-    /// Returns whether an instance made more attempts to connect before a commit than it lost
-    /// inputs. Such attempts carry no token.
-    pub(super) fn has_reconnected_repeatedly(&self, commit: &Commit, since: Instant) -> bool {
-        let attempts = self.history.events_of(&commit.by, since).filter(|event| {
-            event.at <= commit.at && matches!(event.kind, EventKind::Unreachable(_))
-        });
-        attempts.count() > self.judgment.of(Kind::Lost).count()
-    }
-
-    /// Names the dependency that got no call for an input, right after it had closed an idle
-    /// connection. A call on a closed connection never reaches the proxy.
-    fn closed_while_idle(&self, input: usize, commit: &Commit) -> Option<Detail> {
-        let history = self.history;
-        let faults = self.faults(None).map(|(at, _)| at);
-        let last_fault = faults.filter(|at| *at <= commit.at).max()?;
-        history.events_of(&commit.by, last_fault).find_map(|event| {
-            let EventKind::IdleClosed(name) = &event.kind else { return None };
-            let is_to_it = |call: &Call| call.operation.dependency == *name;
-            let is_explained = event.at <= history.inputs[input].written
-                && self.baseline_calls(input).next().is_some_and(is_to_it)
-                && !history.calls_of(input).any(is_to_it);
-            is_explained.then(|| Detail::IdleConnection(name.clone()))
-        })
+        Some(Unwritten { input, step, done: *done, failed, is_unwritten, is_skipped })
     }
 
     /// Returns whether an output follows a poll of its input without faults.
@@ -359,20 +254,17 @@ impl<'a> Evidence<'a> {
         poll.is_some_and(|poll| arrivals.iter().all(|at| *at >= poll.at))
     }
 
-    /// Explains a call that an API ignored or rejected because it knew the idempotency key.
-    fn misused_key(&self, call: &Call, input: usize) -> Option<Cause> {
+    /// Returns the deciding call for an input, if an earlier call has had its idempotency key.
+    fn known_key(&self, lost: &LostCalls<'a>) -> Option<KnownKey<'a>> {
+        let last = lost.calls.last().copied();
+        let call = last.filter(|call| call.has_key_conflict).or(lost.write).or(last)?;
         let key = call.idempotency_key?;
         let first = self.history.calls.iter().find(|other| {
-            other.idempotency_key == Some(key)
-                && other.operation == call.operation
-                && other.at < call.at
-                && other.has_effect()
+            let has_same_key =
+                other.idempotency_key == Some(key) && other.operation == call.operation;
+            has_same_key && other.at < call.at && other.has_effect()
         })?;
-        if first.inputs.contains(&input) {
-            call.has_key_conflict.then_some(Cause::IdempotencyBodyChanged)
-        } else {
-            (call.has_key_conflict || call.rows == Some(0)).then_some(Cause::IdempotencyKeyReused)
-        }
+        Some(KnownKey { call, is_of_same_input: first.inputs.contains(&lost.input) })
     }
 
     /// Returns a write that a later attempt for the same input found, and then went no further.
@@ -412,24 +304,27 @@ impl<'a> Evidence<'a> {
         let is_repeated = same.any(|repeat| {
             (repeat.at == check.at || !repeat.has_effect())
                 && earlier.clone().any(|call| {
-                    call.operation == repeat.operation
-                        && call.at < repeat.at
-                        && (repeat.at == check.at || call.by != repeat.by || !call.is_read())
+                    let is_same_statement =
+                        call.operation == repeat.operation && call.at < repeat.at;
+                    let is_of_earlier_attempt =
+                        repeat.at == check.at || call.by != repeat.by || !call.is_read();
+                    is_same_statement && is_of_earlier_attempt
                 })
         });
         let marker = earlier.find(|call| {
-            call.has_effect()
+            let writes_checked_table = call.has_effect()
                 && call.operation.has_same_object(&check.operation)
-                && call.operation.protocol != Protocol::Http
+                && call.operation.protocol != Protocol::Http;
+            writes_checked_table
                 && !self.history.calls.iter().any(|work| {
                     work.transaction == call.transaction
                         && work.operation != call.operation
                         && destination.is_written_by(work)
                 })
         });
-        let is_final = attempted
-            .is_none_or(|at| at < check.at || (at == check.at && !check.is_change()))
-            && !self.was_interrupted(&check.by);
+        let is_last_attempt =
+            attempted.is_none_or(|at| at < check.at || (at == check.at && !check.is_change()));
+        let is_final = is_last_attempt && !self.was_interrupted(&check.by);
         if has_result && is_repeated && is_final { marker.copied() } else { None }
     }
 
@@ -470,8 +365,8 @@ impl<'a> Evidence<'a> {
         })
     }
 
-    /// Explains too many rows or calls for an input.
-    pub(super) fn explain_duplicate_by_calls(&self, problem: &Problem) -> Option<Explanation> {
+    /// Returns the symptoms of too many rows or calls for an input.
+    pub(super) fn repeated_calls(&self, problem: &Problem) -> Option<Symptoms<'a>> {
         let Problem { input, destination, .. } = problem;
         let effects = self.history.calls_of(*input).filter(|call| call.has_effect());
         let mut writes: Vec<&Call> = effects.collect();
@@ -487,103 +382,32 @@ impl<'a> Evidence<'a> {
             same.count() > normal(&call.operation)
         });
         let last = *writes.iter().max_by_key(|call| call.committed)?;
-        let cause = match destination {
+        let mut symptoms = self.redelivery_symptoms(*input, last.by.process());
+        match destination {
             Destination::Topic(_) => return None,
-            Destination::Route(_) if writes.iter().all(|write| write.idempotency_key.is_some()) => {
-                Cause::IdempotencyKeyChanged
+            Destination::Route(route) => {
+                symptoms.requests =
+                    Some(RepeatedRequests { route: route.clone(), all: writes, last });
             }
-            Destination::Route(route)
-                if matches!(&*route.verb, "PUT" | "DELETE")
-                    && writes.iter().any(|call| call.sent != last.sent) =>
-            {
-                let detail = Some(Detail::DifferentRequest);
-                return explained_with(Cause::RetryWithoutIdempotencyKey, &last.by, detail);
-            }
-            Destination::Route(_) if last.is_bulk_item => {
-                return explained_with(
-                    Cause::NonIdempotentWrite,
-                    &last.by,
-                    Some(Detail::RepeatedItem),
-                );
-            }
-            Destination::Route(_) => Cause::RetryWithoutIdempotencyKey,
             Destination::Table(_) | Destination::Sink => {
-                return Some(self.explain_repetition(*input, last));
+                symptoms.repeated_call = Some(RepeatedCall { input: *input, last });
             }
-        };
-        explained(cause, &last.by)
-    }
-
-    /// Explains why the work for an input was done again with a call.
-    fn explain_repetition(&self, input: usize, last: &Call) -> Explanation {
-        let special =
-            self.explain_expired_lock(last).or_else(|| self.explain_by_versions(input, last));
-        Explanation::at_call(self.kind_of_repetition(input, last), last).narrowed_to(special)
-    }
-
-    /// Explains a write that the other version of the application had already made.
-    fn explain_by_versions(&self, input: usize, last: &Call) -> Option<Explanation> {
-        let history = self.history;
-        let mut writes = history.calls_of(input).filter(|call| call.has_effect());
-        let first = writes.find(|call| call.operation == last.operation)?;
-        (history.is_upgraded(&first.by) != history.is_upgraded(&last.by))
-            .then(|| Explanation::new(Cause::IncompatibleVersions, &last.by))
-    }
-
-    /// Explains repeated work whose marker was written, and was gone at the next delivery.
-    pub(super) fn explain_forgotten_marker(
-        &self,
-        input: usize,
-        output: &Destination,
-    ) -> Option<Explanation> {
-        let marker = self
-            .explain_expired_marker(input, output)
-            .or_else(|| self.explain_unlogged_marker(input))?;
-        Some(Explanation { input: Some(input), ..marker })
-    }
-
-    fn kind_of_repetition(&self, input: usize, last: &Call) -> Cause {
-        let usual: Vec<&Call> =
-            self.baseline_calls(input).filter(|call| !self.locks.is_used_by(call)).collect();
-        // Without faults, the application looks for a marker, does the work, and then writes it.
-        let check = usual.iter().find(|call| call.is_read() && !call.inputs.is_empty());
-        let marker = usual.iter().rfind(|call| call.has_effect());
-        let is_separate = check.zip(marker).is_some_and(|(check, marker)| {
-            let mut calls = self.baseline.history.calls.iter();
-            check.operation.has_same_object(&marker.operation)
-                && calls.any(|work| {
-                    (check.at..marker.at).contains(&work.at)
-                        && (work.inputs.is_empty() || work.inputs == marker.inputs)
-                        && (&work.by, work.has_effect()) == (&marker.by, true)
-                        && work.transaction != marker.transaction
-                        && !self.locks.is_used_by(work)
-                })
-        });
-        // An instance did the work after another had, although its check came before that.
-        let calls = || self.history.calls_of(input).filter(|call| !self.locks.is_used_by(call));
-        let checked = calls().rfind(|call| call.by == last.by && call.is_read());
-        let is_race = checked.is_some_and(|check| {
-            calls().any(|call| {
-                call.by != last.by && call.has_effect() && call.committed > check.executed
-            })
-        });
-        if is_separate {
-            Cause::MarkerInSeparateTransaction
-        } else if is_race {
-            Cause::Zombie
-        } else {
-            Cause::NonIdempotentWrite
         }
+        Some(symptoms)
     }
 
     /// Explains wrong rows in a table, or a failed check, where no token shows the affected input.
     pub(super) fn explain_table(&self, table: Option<&Name>) -> Option<Explanation> {
-        if let found @ Some(_) = self.explain_state_after_crash(table) {
-            return found;
-        } else if let Some(race) = self.race(table) {
-            let general = race.explain(self.history, Cause::LostUpdate);
-            return Some(general.narrowed_to(self.explain_expired_lock(race.write)));
-        }
+        let symptoms = Symptoms {
+            wrong_table: Some(self.wrong_table(table)),
+            overwrite: self.race(table),
+            ..self.symptoms()
+        };
+        symptoms.explain().or_else(|| self.explain_write_count(table))
+    }
+
+    /// Explains an operation that has taken effect more or less often than without faults.
+    fn explain_write_count(&self, table: Option<&Name>) -> Option<Explanation> {
         let history = self.history;
         let normal = &self.baseline.history;
         let work = normal.calls.iter().filter(|call| !self.locks.is_used_by(call));
@@ -602,17 +426,10 @@ impl<'a> Evidence<'a> {
                 .filter(|each| *each > 0 && each * normal.inputs.len() == count(normal))?;
             let destination = Destination::Table(operation.object.clone());
             match count(history).cmp(&(each * history.inputs.len())) {
-                Ordering::Greater if let found @ Some(_) = super::groups::of_any_input(history) => {
-                    found
-                }
-                Ordering::Greater => {
-                    let general =
-                        Explanation { store: operation.product(), ..self.explain_extra_write()? };
-                    let mut inputs = self.interrupted_inputs();
-                    Some(general.narrowed_to(
-                        inputs.find_map(|input| self.explain_forgotten_marker(input, &destination)),
-                    ))
-                }
+                Ordering::Greater => Some(Explanation {
+                    store: operation.product(),
+                    ..self.explain_extra_write(destination)?
+                }),
                 Ordering::Less => self.explain_missing_write(&destination),
                 Ordering::Equal => None,
             }
@@ -626,7 +443,7 @@ impl<'a> Evidence<'a> {
         table: &Destination,
     ) -> Option<Explanation> {
         let step = self.failed_step(input, table)?;
-        self.explain_loss_by_calls(input, &step.destination(table), Some(step))
+        self.call_symptoms(input, &step.destination(table), Some(step)).explain()
     }
 
     /// Returns the inputs for which a transaction failed or was repeated, the latest first.
@@ -638,43 +455,35 @@ impl<'a> Evidence<'a> {
         })
     }
 
-    fn explain_extra_write(&self) -> Option<Explanation> {
+    fn explain_extra_write(&self, output: Destination) -> Option<Explanation> {
         let history = self.history;
-        if let Some(input) = self.interrupted_inputs().next() {
-            let last = history.calls_of(input).rfind(|call| !self.locks.is_used_by(call));
-            let explanation =
-                self.explain_repetition(input, last.or(history.calls_of(input).next_back())?);
-            return Some(Explanation { input: Some(input), ..explanation });
-        }
-        let retried = history.calls.iter().find(|call| call.has_effect() && call.failure.is_some());
-        let refetch = history.inputs.iter().find_map(|trace| trace.fetches.get(1));
-        explained(
-            Cause::NonIdempotentWrite,
-            retried.map(|call| &call.by).or(refetch.map(|fetch| &fetch.by))?,
-        )
+        let inputs = Vec::from_iter(self.interrupted_inputs());
+        let input = inputs.first().copied();
+        let repeated_call = input.and_then(|input| {
+            let work = history.calls_of(input).rfind(|call| !self.locks.is_used_by(call));
+            Some(RepeatedCall { input, last: work.or(history.calls_of(input).next_back())? })
+        });
+        let symptoms = Symptoms {
+            repetitions: Some(history),
+            anonymous_writes: input.is_none().then_some(history),
+            repeated_call,
+            repeated_work: Some(RepeatedWork { inputs, output }),
+            ..self.symptoms()
+        };
+        let found = symptoms.explain()?;
+        Some(Explanation { input: found.input.or(input), ..found })
     }
 
     fn explain_missing_write(&self, destination: &Destination) -> Option<Explanation> {
         let history = self.history;
         // Inputs that were finished before the fault are rightly skipped, so only the last counts.
         if let Some(input) = self.interrupted_inputs().next()
-            && let Some(explanation) = self.explain_loss_by_calls(input, destination, None)
+            && let Some(explanation) = self.call_symptoms(input, destination, None).explain()
         {
             return Some(Explanation { input: Some(input), ..explanation });
         }
         let mut calls = history.calls.iter().filter(|call| destination.is_written_by(call));
-        let unfinished = calls.find(|call| call.committed.is_none())?;
-        if !self.was_interrupted(&unfinished.by) {
-            unfinished.failure.as_ref()?;
-            let special = self
-                .explain_partial_retry(unfinished)
-                .or_else(|| self.explain_unrepeated(unfinished));
-            return Some(
-                Explanation::new(Cause::SwallowedError, &unfinished.by).narrowed_to(special),
-            );
-        }
-        let mut commits = history.commits.iter().filter(|commit| commit.by == unfinished.by);
-        let is_passed = commits.any(|commit| commit.at > unfinished.at);
-        if is_passed { explained(Cause::CommitBeforeProcessing, &unfinished.by) } else { None }
+        let unfinished_write = calls.find(|call| call.committed.is_none());
+        Symptoms { unfinished_write, unrepeated: unfinished_write, ..self.symptoms() }.explain()
     }
 }

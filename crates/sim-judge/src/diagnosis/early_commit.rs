@@ -5,21 +5,17 @@ use std::collections::BTreeMap;
 
 use seedlog::time::Instant;
 
+use super::Evidence;
 use super::step::{Step, Write};
-use super::{Cause, Evidence};
-use crate::history::{Batch, Commit, CommitIndex, History, Partition};
-
-/// A producer empties its buffer with two batches for a partition: one that was about to be sent,
-/// and one with the rest.
-const MAX_BUFFERED_BATCHES: usize = 2;
+use crate::history::{Batch, Commit, History, Partition};
 
 /// An attempt to write the output of an input.
-struct WriteAttempt {
-    sent: Instant,
+pub(super) struct WriteAttempt {
+    pub sent: Instant,
     acknowledged: Option<Instant>,
 }
 
-fn attempts(history: &History, input: usize, step: &Step<'_>) -> Vec<WriteAttempt> {
+pub(super) fn attempts(history: &History, input: usize, step: &Step<'_>) -> Vec<WriteAttempt> {
     match step.write {
         Write::Record(topic) => history
             .batches_of(input)
@@ -35,7 +31,10 @@ fn attempts(history: &History, input: usize, step: &Step<'_>) -> Vec<WriteAttemp
 }
 
 /// Returns the inputs in the topic that a step reads, by partition and offset.
-fn positions<'h>(history: &'h History, step: &Step<'_>) -> BTreeMap<(&'h Partition, i64), usize> {
+pub(super) fn positions<'h>(
+    history: &'h History,
+    step: &Step<'_>,
+) -> BTreeMap<(&'h Partition, i64), usize> {
     let mut positions = BTreeMap::new();
     for (input, trace) in history.inputs.iter().enumerate() {
         for record in &trace.records {
@@ -92,57 +91,10 @@ fn produces_out_of_order(history: &History, step: &Step<'_>) -> bool {
     })
 }
 
-/// Returns whether the outputs of committed inputs went to one partition in several small batches,
-/// each after the response to the one before. They cannot all have been in the producer's buffer.
-fn produces_after_commit(history: &History, step: &Step<'_>) -> bool {
-    let mut sizes = vec![0_usize; history.batches.len()];
-    for index in history.inputs.iter().flat_map(|trace| &trace.batches) {
-        sizes[*index] += 1;
-    }
-    // A larger batch may have reached the producer's size limit.
-    let max_size = sizes.iter().max().map_or(0, |largest| largest.div_ceil(2));
-    let mut commits: BTreeMap<&str, CommitIndex<'_>> = BTreeMap::new();
-    for commit in &history.commits {
-        commits.entry(&commit.by).or_default().add(commit);
-    }
-    let mut sequences: BTreeMap<(Instant, &Partition), Vec<&Batch>> = BTreeMap::new();
-    for ((partition, offset), input) in positions(history, step) {
-        let mut indexes = history.inputs[input].batches.iter().copied();
-        let first =
-            indexes.find(|index| step.output_topic() == Some(&history.batches[*index].to.topic));
-        let Some(index) = first.filter(|index| sizes[*index] <= max_size) else { continue };
-        let batch = &history.batches[index];
-        let commit =
-            commits.get(&*batch.by).and_then(|own| own.first_past_offset(partition, offset));
-        let Some(commit) = commit.filter(|commit| commit.at < batch.at) else { continue };
-        let sequence = sequences.entry((commit.at, &batch.to)).or_default();
-        if sequence.last().is_none_or(|last| last.acknowledged().is_some_and(|at| at < batch.at)) {
-            sequence.push(batch);
-        }
-    }
-    sequences.values().any(|sequence| sequence.len() > MAX_BUFFERED_BATCHES)
-}
-
 impl Evidence<'_> {
-    /// Narrows down a commit that came before the output of an input was acknowledged.
-    pub(super) fn kind_of_early_commit(
-        &self,
-        input: usize,
-        step: &Step<'_>,
-        commit: &Commit,
-    ) -> Cause {
-        if self.commits_highest_offset(step, commit) {
-            if self.may_be_dropped(step, commit) { Cause::Unknown } else { Cause::HighestOffset }
-        } else if step.operation().is_some() || self.is_unprocessed(input, step, commit) {
-            Cause::CommitBeforeProcessing
-        } else {
-            Cause::CommitBeforeAck
-        }
-    }
-
     /// Returns whether a step produces in order, and had no send in progress at a commit. A record
     /// without an output may then have been dropped instead of being unfinished.
-    fn may_be_dropped(&self, step: &Step<'_>, commit: &Commit) -> bool {
+    pub(super) fn may_be_dropped(&self, step: &Step<'_>, commit: &Commit) -> bool {
         let mut sent = self
             .history
             .batches
@@ -205,18 +157,5 @@ impl Evidence<'_> {
         acknowledged >= expected
             || (acknowledged == all.len()
                 && history.inputs[input].outputs_in(topic).count() >= expected)
-    }
-
-    /// Returns whether the traffic shows that outputs had not reached the producer at a commit.
-    fn is_unprocessed(&self, input: usize, step: &Step<'_>, commit: &Commit) -> bool {
-        if attempts(self.history, input, step).iter().any(|attempt| attempt.sent <= commit.at) {
-            return false;
-        }
-        let normal = &self.baseline.history;
-        let mut normal_calls = normal.calls_of(self.normal_input(input));
-        let mut calls = self.history.calls_of(input);
-        let lacks_calls = normal_calls.any(|call| call.by.process() == step.process)
-            && !calls.any(|call| call.by.process() == step.process && call.at <= commit.at);
-        lacks_calls || [self.history, normal].iter().any(|run| produces_after_commit(run, step))
     }
 }

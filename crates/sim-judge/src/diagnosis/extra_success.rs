@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use seedlog::time::Instant;
-
 use super::entity::Entity;
 use super::invariant::destination_of;
+use super::symptoms::Symptoms;
 use super::{Diagnosis, Fact, timeline};
 use crate::call::Call;
 use crate::expiry::Locks;
@@ -45,10 +44,9 @@ pub fn diagnose_extra_success(
     let locks = Locks::of(history);
     let is_relevant =
         |write: &Call| !locks.is_used_by(write) && !scope.waives_output(&destination_of(write));
-    let race = copies.race(is_relevant).or_else(|| {
-        Some(copies.ignored_conflict(is_relevant)?.explain(history, super::Cause::CheckThenAct))
-    });
-    let explanation = copies.with_expired_lock(race, Instant::FAR)?;
+    let race = copies.race_symptoms(is_relevant);
+    let stale_check = race.stale_check.or_else(|| copies.ignored_conflict(is_relevant));
+    let explanation = Symptoms { competing: Some(&copies), stale_check, ..race }.explain()?;
 
     let entity = Entity::new(history, [input], &[]);
     let writes = copies.calls.iter().filter_map(|call| call.committed);

@@ -1,15 +1,14 @@
 //! Explains the rows that violate an invariant.
 
-use seedlog::time::Instant;
-
 use super::entity::Entity;
-use super::ordering::late_commit;
+use super::symptoms::Symptoms;
 use super::{Cause, Diagnosis, Evidence, Explanation, Fact};
 use crate::call::{Call, Protocol};
 use crate::claim::Kind;
-use crate::history::{BadRows, Destination, Field, History, Logged};
+use crate::history::{BadRows, Batch, Destination, Field, History, Logged};
 use crate::invariant::{Condition, Invariant};
 use crate::scope::Scope;
+use crate::untested::misleading_comparison;
 use crate::verdict::Violation;
 
 /// If no token names the inputs of a row, the timeline has this many of its last writes.
@@ -70,7 +69,7 @@ impl<'a> Failure<'a> {
         Some(Failure { invariant, rows, entity })
     }
 
-    fn writes(&self) -> impl Iterator<Item = &'a Call> {
+    pub(super) fn writes(&self) -> impl Iterator<Item = &'a Call> {
         self.entity
             .calls
             .iter()
@@ -78,60 +77,33 @@ impl<'a> Failure<'a> {
             .filter(|call| call.has_effect() && self.invariant.guards(&destination_of(call)))
     }
 
-    /// Explains a state that the same handler has repaired with its next write.
-    fn explain_repair(&self, repaired: Instant) -> Option<Explanation> {
-        let Entity { history, inputs, .. } = &self.entity;
-        let is_repair =
-            |call: &&Call| call.committed > Some(self.rows.at) && call.committed <= Some(repaired);
-        let sends = Vec::from_iter(self.entity.batches().filter(|batch| {
-            self.invariant.guards(&Destination::Topic(batch.to.topic.clone()))
-                && history.logged(batch) == Logged::Readable
-                && batch.at <= repaired
-        }));
-        if let Some(write) =
-            self.entity.announced_writes().find(is_repair).filter(|_| !sends.is_empty())
-        {
-            return Some(Explanation::at_call(Cause::EventBeforeCommit, write));
-        }
-        let has_new_step = inputs
-            .iter()
-            .any(|input| (self.rows.at..=repaired).contains(&history.inputs[*input].written));
-        if let [.., first, second] = sends[..]
-            && self.writes().next().is_none()
-        {
-            return (first.by == second.by && !has_new_step)
-                .then(|| Explanation::new(Cause::PartialState, &first.by));
-        }
-        let first = self.writes().filter(|call| call.committed <= Some(self.rows.at)).last()?;
-        let second = self.writes().find(is_repair)?;
-        let is_one_handler = first.by == second.by
-            && !has_new_step
-            && sends.is_empty()
-            && self.entity.batches().all(|batch| !(first.at..second.at).contains(&batch.at));
-        let is_one_store = first.operation.protocol == Protocol::Store
-            && first.operation.dependency == second.operation.dependency;
-        (is_one_handler && is_one_store).then(|| Explanation::at_call(Cause::PartialState, second))
+    pub(super) fn may_be_repaired_by(&self, call: &Call) -> bool {
+        call.committed > Some(self.rows.at) && call.committed <= self.rows.repaired_at
+    }
+
+    /// Returns the batches that the query could read when it no longer returned the rows.
+    pub(super) fn sends_until_repair(&self) -> Vec<&'a Batch> {
+        let earlier = self.entity.batches().filter(|batch| Some(batch.at) <= self.rows.repaired_at);
+        let readable =
+            earlier.filter(|batch| self.entity.history.logged(batch) == Logged::Readable);
+        readable
+            .filter(|batch| self.invariant.guards(&Destination::Topic(batch.to.topic.clone())))
+            .collect()
     }
 
     /// Returns a cause that needs no comparison with a run without faults.
     fn explain(&self) -> Option<Explanation> {
         let Failure { invariant, rows, entity } = self;
-        if let Some(repaired) = rows.repaired_at {
-            return self.explain_repair(repaired);
+        if rows.repaired_at.is_some() {
+            return Symptoms { repaired: Some(self), ..Symptoms::of(entity.history) }.explain();
         }
         let last =
             self.writes().filter_map(|call| call.committed).filter(|at| *at <= rows.at).max();
         let is_at_rest = invariant.condition == Condition::NeverAtRest;
-        let race = entity.race(|write| {
+        let race = entity.race_symptoms(|write| {
             write.committed == last || (is_at_rest && invariant.guards(&destination_of(write)))
         });
-        if let found @ Some(_) = super::groups::of_invariant(entity.history, self) {
-            return found;
-        }
-        entity.with_expired_lock(race, rows.at).or_else(|| entity.overtaking()).or_else(|| {
-            let late = entity.inputs.iter().find_map(|input| late_commit(entity.history, *input));
-            entity.event_before_commit().or(late).filter(|_| is_at_rest)
-        })
+        Symptoms { bad_rows: Some(self), at_rest: is_at_rest.then_some(entity), ..race }.explain()
     }
 
     /// Returns the last writes without a token, such as those of a timer, to the queried tables in
@@ -146,9 +118,10 @@ impl<'a> Failure<'a> {
                 .filter(|call| {
                     let table = &call.operation.object;
                     let mut traces = inputs.iter().map(|input| &history.inputs[*input]);
-                    call.has_effect()
+                    let is_earlier_anonymous_write = call.has_effect()
                         && !call.has_tokens()
-                        && call.committed <= Some(self.rows.at)
+                        && call.committed <= Some(self.rows.at);
+                    is_earlier_anonymous_write
                         && self.invariant.guards(&destination_of(call))
                         && traces.any(|trace| {
                             trace.written <= call.at
@@ -165,6 +138,9 @@ impl<'a> Failure<'a> {
     fn diagnosis(&self, explanation: Option<Explanation>) -> Diagnosis {
         let Failure { invariant, rows, entity } = self;
         let history = entity.history;
+        // The rows of a wrong query need no cause in the application.
+        let mistake = misleading_comparison(invariant, &history.evaluations);
+        let explanation = explanation.filter(|_| mistake.is_none());
         let name = &invariant.name;
         let input = entity.inputs.first().copied();
         let destination = match self.writes().last() {
@@ -205,7 +181,9 @@ impl<'a> Failure<'a> {
         diagnosis.bad_rows = Some((*rows).clone());
         let has_word = |word: &str| invariant.mentions.words.contains(word);
         let is_total = (has_word("count") || has_word("sum")) && !has_word("having");
-        if explanation.is_none() && is_total && history.inputs.is_empty() {
+        if let Some(mistake) = mistake {
+            diagnosis.fix = mistake;
+        } else if explanation.is_none() && is_total && history.inputs.is_empty() {
             diagnosis.fix = COUNT.into();
         } else if explanation.is_none()
             && input.is_some_and(|input| history.steps.abandoned.contains(&input))
@@ -245,9 +223,8 @@ impl Evidence<'_> {
             let mut tables = baseline
                 .tables_with_order()
                 .filter(|table| invariant.guards(&Destination::Table((*table).clone())));
-            Some(self.explain_stale_write(
-                &tables.find_map(|table| self.stale_write(&entity.inputs, table))?,
-            ))
+            let stale = tables.find_map(|table| self.stale_write(&entity.inputs, table));
+            Symptoms { stale, ..self.symptoms() }.explain()
         });
         if explanation.is_some() {
             return failure.diagnosis(explanation);
@@ -263,7 +240,7 @@ impl Evidence<'_> {
             .as_ref()
             .map(|found| self.fix(found, self.software_of(found), entity.inputs.first().copied()));
         let mut diagnosis = failure.diagnosis(explanation);
-        if let Some(fix) = advice {
+        if let Some(fix) = advice.filter(|_| diagnosis.cause != Cause::Unknown) {
             diagnosis.fix = fix.text;
             diagnosis.culprit = fix.culprit;
         }

@@ -1,18 +1,17 @@
 //! Explains a violation from the history alone.
 //!
-//! `loss`, `producer`, `duplicate`, `order`, `state`, `stuck` and `dependency` have the conditions
-//! of each cause, and `check` has those for a check without tokens. Otherwise the cause is unknown.
-//! `dropped`, `redelivery` and `blocked` have those of the causes that need no failure.
-//! `store_error`, `expiry` and `crash` have those that depend on what a store guarantees.
-//! `ordering` has those in the order of commits and inputs, and `race` those of two handlers.
-//! `invariant` and `outcome` apply to the rules of a test file, and follow a whole `entity`.
-//! `container` has the causes of an image, which need reruns.
-//! `step` finds where a pipeline lost an input, and `fix` and `idiom` word the advice.
+//! Each cause has a module in `causes`, with its text, fix, conditions and examples. A diagnosis
+//! collects the `symptoms` of a violation, and takes the first condition of `precedence` that
+//! holds for them. Modules such as `loss`, `duplicate` and `stuck` find those symptoms.
+//!
+//! `invariant`, `outcome` and `extra_success` apply to a test file, and follow a whole `entity`.
+//! `container` applies the causes of an image, which need reruns.
+//! `step` finds where a pipeline lost an input, and `fix` adapts the advice to the software.
 //! `timeline` and `calls` list the facts about one affected input.
 
 mod affected;
-mod blocked;
 mod calls;
+mod causes;
 mod check;
 mod container;
 mod crash;
@@ -25,13 +24,13 @@ mod expiry;
 mod extra_success;
 mod fix;
 mod groups;
-mod idiom;
 mod invariant;
 mod known_issue;
 mod loss;
 mod order;
 mod ordering;
 mod outcome;
+mod precedence;
 mod producer;
 mod race;
 mod redelivery;
@@ -42,6 +41,7 @@ mod state;
 mod step;
 mod store_error;
 mod stuck;
+mod symptoms;
 mod timeline;
 
 use std::cmp::Reverse;
@@ -54,15 +54,17 @@ use seedlog_catalog::stores::StoreKind;
 use seedlog_catalog::text::counted;
 
 use crate::baseline::Baseline;
-use crate::call::{Call, Operation, TableName};
+use crate::call::{Call, TableName};
 use crate::claim::Kind;
 use crate::content::Change;
 use crate::expiry::Locks;
 use crate::fault::{Action, Class, Fault};
-use crate::history::{BadRows, Batch, Event, EventKind, History, Name, describe_duration};
+use crate::history::{BadRows, Event, EventKind, History, describe_duration};
 use crate::instance::Instance;
 use crate::verdict::{Judgment, Problem, Violation, bad_rows, unfinished};
 pub use affected::{AffectedInput, affected_inputs};
+pub(crate) use causes::idle_member::idle_member_fact;
+pub use causes::{Definition, SECTIONS, Section};
 pub use container::container_fact;
 pub use extra_success::diagnose_extra_success;
 use fix::Fix;
@@ -71,10 +73,12 @@ pub use known_issue::KnownIssue;
 pub(crate) use ordering::{Delivered, diagnose_race_without_faults};
 pub use race::{HandlerRequest, Interleaving};
 pub use software::recognize;
+use symptoms::Symptoms;
 pub use timeline::{Fact, FactKind, insert_logged};
 
 /// The number of affected inputs that are examined.
 const MAX_EXAMINED: usize = 300;
+
 /// The same in a trial with many inputs, where each takes long.
 const MAX_EXAMINED_UNDER_LOAD: usize = 30;
 const MANY_INPUTS: usize = 5_000;
@@ -147,7 +151,7 @@ impl Diagnosis {
         let cause = explanation.map_or(Cause::Unknown, |found| found.cause);
         let general = Diagnosis::without_faults(violation, cause, "", timeline);
         let interleaving = explanation.and_then(|found| found.interleaving.as_deref().cloned());
-        let fix = explanation.and_then(|found| idiom::fix(cause, found.store?));
+        let fix = explanation.and_then(Explanation::fix_in_store);
         Diagnosis {
             summary,
             fix: fix.unwrap_or(general.fix),
@@ -207,7 +211,20 @@ impl Explanation {
             return "at shutdown, offsets are committed for records whose output was never sent"
                 .into();
         }
-        idiom::explanation(self.cause, self.store)
+        let in_store = Definition::of(self.cause).hooks.text_in_store.zip(self.store);
+        in_store.map_or_else(|| self.cause.text().into(), |(word, store)| word(store))
+    }
+
+    fn fix_in_store(&self) -> Option<String> {
+        Some(Definition::of(self.cause).hooks.fix_in_store?(self.store?))
+    }
+
+    fn with_detail(self, detail: Detail) -> Explanation {
+        Explanation { detail: Some(detail), ..self }
+    }
+
+    fn with_advice(self, text: impl Into<String>) -> Explanation {
+        self.with_detail(Detail::Advice(text.into()))
     }
 
     fn with_fact(self, at: Instant, text: String) -> Explanation {
@@ -230,57 +247,20 @@ impl Explanation {
 
 /// Evidence that allows a more exact fix than the cause alone.
 enum Detail {
-    /// An instance began to read after the input, in a partition without a committed offset.
-    NoCommittedOffset,
-    /// An instance received later records of the partition, but never the input.
-    PositionJump,
-    /// librdkafka committed the offset after a transaction marker when it gave up a partition.
-    MarkerOffset,
+    /// It replaces the general fix.
+    Advice(String),
+    /// It also names the culprit, and gets no further advice.
+    Fix(Fix),
     /// An instance committed the input after SIGTERM, and had sent nothing for it.
     UnsentAtShutdown,
     /// The input was already committed when its write failed.
     AfterEarlyCommit,
-    /// An instance that was never paused finished a write after a rebalance.
-    WriteAfterRevocation,
-    /// An instance keeps fetching from a broker that is no longer the leader.
-    StaleLeader,
-    /// An instance has read an idle partition up to the transaction marker at its end.
-    IdleAfterMarker,
-    /// An instance has validated its position after a leader election, and never fetched again.
-    NoFetchAfterValidation,
-    /// An instance stays in its group, and has not fetched since a rebalance.
-    NoFetchAfterRebalance,
-    /// The last thing that an instance did was a send that failed.
-    IdleAfterFailedSend,
-    /// A restart did not help, and this other topic of the instance had no new records.
-    QuietTopic(Name),
-    /// A redelivery found the row of one statement, and left out another in the same database.
-    SkippedWrite { marker: Operation, work: Operation },
-    /// A known input failed the writes for the other inputs of its batch.
-    DuplicateInBatch,
-    /// An item of a bulk request to an API was written twice.
-    RepeatedItem,
-    /// The input was a request, and not a record.
-    SuccessResponse,
-    /// A call with an idempotent method was repeated with other values.
-    DifferentRequest,
-    /// The position is that of a replication slot.
-    ConfirmedChange,
-    /// This dependency had closed an idle connection.
-    IdleConnection(Name),
 }
 
-/// Explains a violation with a cause that an instance shows.
-fn explained(cause: Cause, instance: &Instance) -> Option<Explanation> {
-    explained_with(cause, instance, None)
-}
-
-fn explained_with(
-    cause: Cause,
-    instance: &Instance,
-    detail: Option<Detail>,
-) -> Option<Explanation> {
-    Some(Explanation { detail, ..Explanation::new(cause, instance) })
+impl Detail {
+    fn fix(text: impl Into<String>, culprit: Culprit) -> Detail {
+        Detail::Fix(Fix { text: text.into(), culprit: Some(culprit) })
+    }
 }
 
 /// The part of a violation that the report follows.
@@ -392,8 +372,7 @@ pub fn diagnose_input(
         outputs: problem.map(|problem| evidence.harmed_outputs(problem)).unwrap_or_default(),
         timeline,
         cause,
-        explanation: explanation
-            .map_or_else(|| idiom::explanation(cause, None), |found| found.text()),
+        explanation: explanation.map_or_else(|| cause.text().into(), |found| found.text()),
         general_cause,
         fix: fix.text,
         culprit: fix.culprit,
@@ -528,34 +507,24 @@ impl<'a> Evidence<'a> {
         )
     }
 
+    fn symptoms(&self) -> Symptoms<'a> {
+        Symptoms { evidence: Some(*self), ..Symptoms::of(self.history) }
+    }
+
     fn explain_problem(&self, problem: &Problem) -> Option<Explanation> {
         let input = problem.input;
-        if problem.kind == Kind::Duplicated
-            && !self.history.is_aborted(input)
-            && let found @ Some(_) = groups::of_duplicate(self, problem)
-        {
-            return found;
-        }
-        if let found @ Some(_) = self.explain_by_order(problem) {
-            return found;
-        }
-        if let Some(stale) = self.stale_write_for(problem) {
-            return Some(self.explain_stale_write(&stale));
-        }
-        if problem.kind == Kind::Lost
-            && let found @ Some(_) = ordering::commit_race(self.history, input)
-        {
-            return found;
-        }
-        match problem.kind {
-            Kind::Lost | Kind::Duplicated if self.may_be_due_to_other_step(problem) => None,
-            Kind::Lost if self.may_be_other_outcome(input) => None,
-            Kind::Lost => self.explain_loss(problem).map(|found| self.with_shutdown(found, input)),
-            Kind::Duplicated => self.explain_duplicate(problem),
-            Kind::Reordered => self.explain_order(problem),
-            Kind::Stuck => self.explain_stuck(),
-            Kind::Changed => None,
-        }
+        let mut symptoms = match problem.kind {
+            Kind::Lost => Symptoms { lost: Some(input), ..self.loss_symptoms(problem) },
+            Kind::Duplicated => self.duplicate_symptoms(problem),
+            Kind::Reordered => Symptoms { order: self.reordering(problem), ..self.symptoms() },
+            Kind::Stuck => self.stuck_symptoms(),
+            Kind::Changed => self.symptoms(),
+        };
+        symptoms.problem = Some(problem);
+        symptoms.stale = self.stale_write_for(problem);
+        self.add_order(&mut symptoms, problem);
+        let found = symptoms.explain().filter(|found| !self.lacks_failure(found.cause, input))?;
+        Some(self.with_shutdown(found, input))
     }
 
     /// Returns the first affected input whose cause is known, or else the first. Later inputs often
@@ -581,7 +550,7 @@ impl<'a> Evidence<'a> {
             // The first input may have been in flight while the others still waited in a queue.
             if explanation.cause == Cause::CommitBeforeAck
                 && let Some(last) = self.judgment.of(kind).last()
-                && let Some(later) = self.explain_loss(last)
+                && let Some(later) = self.loss_symptoms(last).explain()
                 && later.cause == Cause::CommitBeforeProcessing
             {
                 return ReportedProblem {
@@ -601,12 +570,9 @@ impl<'a> Evidence<'a> {
 
     /// Returns the line that follows the result of a lost input in a pipeline.
     fn step_fact(&self, problem: &Problem, result: &Fact) -> Option<Fact> {
-        if problem.kind != Kind::Lost
-            || !self.is_pipeline(problem.input)
-            || self.may_be_due_to_other_step(problem)
-            || self.stale_write_for(problem).is_some()
-            || self.explain_loss_in_crash(problem.input, &problem.destination).is_some()
-        {
+        let is_lost_in_pipeline = problem.kind == Kind::Lost && self.is_pipeline(problem.input);
+        let is_undone = self.stale_write_for(problem).is_some() || self.is_lost_in_crash(problem);
+        if !is_lost_in_pipeline || is_undone || self.may_be_due_to_other_step(problem) {
             return None;
         }
         let step = self.failed_step(problem.input, &problem.destination)?;
@@ -703,15 +669,5 @@ impl<'a> Evidence<'a> {
     fn resumed(&self, instance: &str) -> Option<Instant> {
         let mut events = self.history.events_of(instance, Instant::ZERO);
         events.find(|event| event.kind == EventKind::Resumed).map(|event| event.at)
-    }
-
-    /// Returns the batches with the partition and the sequence number of a batch, and other
-    /// records.
-    fn same_sequence(&self, batch: &'a Batch) -> impl Iterator<Item = &'a Batch> {
-        self.history.batches.iter().filter(|other| {
-            batch.sequence.is_some()
-                && (other.sequence, &other.to) == (batch.sequence, &batch.to)
-                && other.content != batch.content
-        })
     }
 }

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use seedlog::time::Instant;
 
 use super::entity::Entity;
-use super::{Cause, Delivered, Diagnosis, Evidence, Explanation, Fact, timeline, timeline_of};
+use super::symptoms::Symptoms;
+use super::{Delivered, Diagnosis, Evidence, Fact, timeline, timeline_of};
 use crate::claim::Kind;
 use crate::fault::{Action, Class};
-use crate::history::Fetch;
 use crate::overwrites::StaleWrite;
 use crate::tokens::token;
-use crate::verdict::{Problem, Violation, both_alternatives, dirty_read, one_of_for};
+use crate::verdict::{Problem, Violation, both_alternatives, dirty_read};
 
 impl<'a> Evidence<'a> {
     /// Explains an output that no claim allows.
@@ -27,7 +27,13 @@ impl<'a> Evidence<'a> {
         let end = facts.last().map_or(history.active, |last| last.at);
         let explanation;
         let effect = if let Some([one, other]) = both_alternatives(baseline, history, input) {
-            explanation = entity.race(|_| true).or_else(|| self.decided_again(input));
+            explanation = Symptoms {
+                evidence: Some(*self),
+                alternatives: Some(input),
+                competing: Some(&entity),
+                ..entity.race_symptoms(|_| true)
+            }
+            .explain();
             facts.push(Fact::about(
                 end,
                 &one,
@@ -39,7 +45,7 @@ impl<'a> Evidence<'a> {
             let read = dirty_read(history, input)?;
             let by = &read.fetch.by;
             let destination = &read.destinations[0];
-            explanation = Some(Explanation::new(Cause::AbortedInputProcessed, by));
+            explanation = Symptoms { dirty_read: Some(read.fetch), ..self.symptoms() }.explain();
             let text = format!(
                 "{by} fetches with isolation.level=read_uncommitted, and wrote for the aborted record"
             );
@@ -58,35 +64,6 @@ impl<'a> Evidence<'a> {
                 explanation.as_ref(),
             )
         })
-    }
-
-    /// Returns the fetch in which an input came again from the same topic.
-    fn repeated_fetch(&self, input: usize) -> Option<&'a Fetch> {
-        let fetches = &self.history.inputs[input].fetches;
-        fetches.iter().rfind(|later| {
-            fetches.iter().any(|first| first.topic == later.topic && first.at < later.at)
-        })
-    }
-
-    /// Explains two alternatives of which one was written before a redelivery, and one after it.
-    fn decided_again(&self, input: usize) -> Option<Explanation> {
-        let fetch = self.repeated_fetch(input)?;
-        let [one, other] =
-            both_alternatives(self.baseline, self.history, input)?.map(|destination| {
-                let arrivals = self.history.inputs[input].arrivals(&destination);
-                let calls = self.history.calls_of(input).filter(|call| {
-                    call.has_effect() && destination.table() == Some(&call.operation.object)
-                });
-                calls.map(|call| call.at).chain(arrivals).min().map(|at| at < fetch.at)
-            });
-        (one? != other?).then(|| Explanation::new(Cause::Reprocessing, &fetch.by))
-    }
-
-    /// Returns whether a lost input has another output, and none of its writes has failed.
-    pub(super) fn may_be_other_outcome(&self, input: usize) -> bool {
-        one_of_for(self.baseline, self.history, input).is_some()
-            && self.history.calls_of(input).all(|call| call.failure.is_none())
-            && self.history.batches_of(input).all(|batch| batch.acknowledged().is_some())
     }
 
     /// Returns the write that has put an older value into the row of a problem.
@@ -114,14 +91,18 @@ impl<'a> Evidence<'a> {
         Entity::new(history, inputs, &[])
     }
 
-    /// Explains a wrong number of outputs by the order of inputs that nothing else has disturbed.
-    pub(super) fn explain_by_order(&self, problem: &Problem) -> Option<Explanation> {
+    /// Adds the order of the related inputs, if a fault has changed it.
+    pub(super) fn add_order(&self, symptoms: &mut Symptoms<'a>, problem: &Problem) {
         if !self.actions().any(|action| action.class() == Class::Races) {
-            return None;
+            return;
         }
         let entity = self.related_to(problem);
-        let is_undisturbed = !entity.inputs.iter().any(|input| self.history.is_disturbed(*input));
-        entity.overtaking().or_else(|| entity.race(|_| true).filter(|_| is_undisturbed))
+        if !entity.inputs.iter().any(|input| self.history.is_disturbed(*input)) {
+            let Symptoms { race, stale_check, .. } = entity.race_symptoms(|_| true);
+            symptoms.race = race;
+            symptoms.stale_check = stale_check;
+        }
+        symptoms.related = Some(entity);
     }
 
     /// Returns the timeline of a problem if other inputs are a part of it.

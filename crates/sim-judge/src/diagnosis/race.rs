@@ -1,23 +1,25 @@
-//! Finds two handlers that have interleaved, names the anomaly, and shows them side by side.
+//! Finds two handlers that have interleaved, and shows them side by side.
 
 use std::collections::BTreeMap;
 
 use seedlog::time::Instant;
 
 use super::entity::Entity;
+use super::symptoms::Symptoms;
 use super::{Cause, Evidence, Explanation};
 use crate::call::{Call, Protocol};
-use crate::content::number;
 use crate::fault::{Action, Fault};
-use crate::history::{Event, Field, History, Name, names_only_entity};
+use crate::history::{Event, History, Name, names_only_entity};
 use crate::instance::Instance;
 use crate::plan::race_at;
-use crate::tokens::{may_have_token, token};
+use crate::tokens::token;
 
 /// The most calls of an instance between a read and a write that rests on it.
 const MAX_CALLS_AFTER_READ: usize = 1_000;
+
 /// The most calls after a race fault in which the handlers of one instance are compared.
 const MAX_CALLS_AFTER_FAULT: usize = 500;
+
 /// The most calls that are shown for each handler.
 const MAX_SHOWN_CALLS: usize = 6;
 
@@ -57,9 +59,10 @@ fn write_after<'a>(read: &Call, later: &[&'a Call], table: Option<&Name>) -> Opt
             && (read.inputs.is_empty() || call.operation != read.operation)
     });
     later.find(|call| {
-        call.has_effect()
-            && table.is_none_or(|table| call.operation.is_on_table(table))
-            && (!read.inputs.is_empty() || (call.overwrites && read.has_same_row(call)))
+        let changes_table =
+            call.has_effect() && table.is_none_or(|table| call.operation.is_on_table(table));
+        let rests_on_read = !read.inputs.is_empty() || (call.overwrites && read.has_same_row(call));
+        changes_table && rests_on_read
     })
 }
 
@@ -101,11 +104,8 @@ fn may_depend_on(read: &Call, write: &Call) -> bool {
 /// Returns the last read without a lock, by the handler of `write`, of what `other` writes.
 fn read_before<'a>(calls: &[&'a Call], write: &Call, other: &Call) -> Option<&'a Call> {
     let reads = calls.iter().copied().filter(|read| {
-        read.is_read()
-            && read.by == write.by
-            && read.at <= write.at
-            && read.transaction != other.transaction
-            && may_depend_on(read, other)
+        let is_own_earlier_read = read.is_read() && read.by == write.by && read.at <= write.at;
+        is_own_earlier_read && read.transaction != other.transaction && may_depend_on(read, other)
     });
     reads
         .max_by_key(|read| (read.transaction == write.transaction, read.at))
@@ -184,35 +184,10 @@ impl<'a> Race<'a> {
         }
     }
 
-    /// Returns the anomaly that both writes form.
-    fn anomaly(self) -> Cause {
-        let Race { read, other, write } = self;
-        if write.operation.protocol != Protocol::Store {
-            Cause::CheckThenAct
-        } else if !write.has_same_row(other) {
-            Cause::WriteSkew
-        } else if write.overwrites && has_computed_number(read, write) {
-            Cause::LostUpdate
-        } else {
-            Cause::CheckThenAct
-        }
-    }
-
     pub(super) fn explain(self, history: &'a History, cause: Cause) -> Explanation {
-        if let Some(found) = super::groups::of_race(history, &self) {
-            return found;
-        }
         let interleaving = Some(self.interleaving(history).into());
         Explanation { interleaving, ..Explanation::at_call(cause, self.write) }
     }
-}
-
-/// Returns whether a write has a number that may follow from a read, as a new total does. A claim
-/// of a free seat has only identifiers and flags.
-fn has_computed_number(read: &Call, write: &Call) -> bool {
-    let known = Vec::from_iter(read.sent.values().chain(read.received.values()));
-    let new = write.sent.values().filter(|field| !known.contains(field));
-    new.filter_map(Field::text).any(|text| number(text).is_some() && !may_have_token(text))
 }
 
 /// Names the instance of some calls, and their input if they have only one.
@@ -230,12 +205,11 @@ fn describe_handler(calls: &[&Call]) -> String {
 }
 
 impl<'a> Entity<'a> {
-    /// Explains two handlers that have read the same data before either has committed its change.
-    pub fn race(&self, is_relevant: impl Fn(&Call) -> bool) -> Option<Explanation> {
-        match mutual_race(&self.calls, is_relevant) {
-            Some(race) => Some(race.explain(self.history, race.anomaly())),
-            None => Some(self.stale_check()?.explain(self.history, Cause::CheckThenAct)),
-        }
+    /// Looks for two handlers that have read the same data before either has committed its change.
+    pub fn race_symptoms(&self, is_relevant: impl Fn(&Call) -> bool) -> Symptoms<'a> {
+        let race = mutual_race(&self.calls, is_relevant);
+        let stale_check = if race.is_none() { self.stale_check() } else { None };
+        Symptoms { race, stale_check, ..Symptoms::of(self.history) }
     }
 
     /// Finds a write that changed nothing, because another handler had changed its row since it
@@ -310,7 +284,6 @@ impl<'a> Evidence<'a> {
 
     /// Explains a failed check by the race that a fault has brought about.
     pub(super) fn explain_race_after_fault(&self) -> Option<Explanation> {
-        let race = self.race_after_fault(None)?;
-        Some(race.explain(self.history, race.anomaly()))
+        Symptoms { race: self.race_after_fault(None), ..self.symptoms() }.explain()
     }
 }

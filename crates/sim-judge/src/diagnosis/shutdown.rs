@@ -8,16 +8,16 @@ impl Evidence<'_> {
     pub(super) fn with_shutdown(&self, found: Explanation, input: usize) -> Explanation {
         let Some(signal) = self.terminated(&found.instance) else { return found };
         let Some(commit) = self.commit_at(input, None) else { return found };
-        let is_unsent =
+        let is_early =
             matches!(found.cause, Cause::CommitBeforeAck | Cause::CommitBeforeProcessing)
-                && found.detail.is_none()
-                && commit.by == found.instance
-                && signal <= commit.at
-                && self.is_orderly_during(signal..commit.at)
-                && self.history.batches_of(input).all(|batch| batch.by != commit.by)
-                && self.history.calls_of(input).all(|call| call.by != commit.by);
-        if is_unsent {
-            Explanation { detail: Some(Detail::UnsentAtShutdown), ..found }
+                && found.detail.is_none();
+        let is_at_shutdown = commit.by == found.instance
+            && signal <= commit.at
+            && self.is_orderly_during(signal..commit.at);
+        let is_unsent = self.history.batches_of(input).all(|batch| batch.by != commit.by)
+            && self.history.calls_of(input).all(|call| call.by != commit.by);
+        if is_early && is_at_shutdown && is_unsent {
+            found.with_detail(Detail::UnsentAtShutdown)
         } else {
             found
         }

@@ -1,12 +1,13 @@
-//! The conditions of the causes that lie in the state of an application: tables, windows, totals.
+//! The symptoms in the state of an application: tables, windows and totals.
 
-use super::{Cause, Evidence, Explanation, explained};
+use super::symptoms::Symptoms;
+use super::{Evidence, Explanation};
 use crate::content::{Change, Stability, number};
-use crate::history::{Fetch, Logged, Partition, Trace};
+use crate::history::{Fetch, Partition, Trace};
 use crate::instance::Instance;
 
 /// Returns the deliveries of an input from its topic.
-fn deliveries(trace: &Trace) -> impl DoubleEndedIterator<Item = &Fetch> {
+pub(super) fn deliveries(trace: &Trace) -> impl DoubleEndedIterator<Item = &Fetch> {
     trace.fetches.iter().filter(|fetch| fetch.topic == trace.partition.topic)
 }
 
@@ -16,10 +17,8 @@ impl<'a> Evidence<'a> {
             let lost = || self.explain_unfinished_row(change.input?, &change.destination);
             return self.explain_table(Some(table)).or_else(lost);
         }
-        if let (Some(input), Stability::Constant) = (change.input, change.stability) {
-            let mut fetches = deliveries(&self.history.inputs[input]);
-            let fetch = fetches.rfind(|fetch| fetch.at <= change.at)?;
-            return self.unread_table(fetch).and(explained(Cause::TableNotLoaded, &fetch.by));
+        if change.input.is_some() && matches!(change.stability, Stability::Constant) {
+            return Symptoms { changed_constant: Some(change), ..self.symptoms() }.explain();
         }
         // Only a number that moves in one direction shows whether it is ahead or behind.
         let series = self.baseline.content.series(&self.baseline.history, change);
@@ -34,26 +33,16 @@ impl<'a> Evidence<'a> {
             }
             _ => return None,
         };
-        if is_ahead {
-            if let found @ Some(_) = super::groups::of_any_input(self.history) {
-                return found;
+        let symptoms = if is_ahead {
+            Symptoms {
+                total_ahead: Some(change),
+                repetitions: Some(self.history),
+                ..self.symptoms()
             }
-            let refetch = self.history.inputs.iter().find_map(|trace| deliveries(trace).nth(1))?;
-            return if refetch.at <= change.at {
-                explained(Cause::StateUpdatedTwice, &refetch.by)
-            } else {
-                None
-            };
-        }
-        let successor = self.successor(0, None).filter(|next| next.at <= change.at)?;
-        // A final result that was never written says nothing about the state.
-        let has_written = self.history.batches.iter().any(|batch| {
-            batch.by == successor.by
-                && Some(&batch.to.topic) == change.destination.topic()
-                && self.history.logged(batch) == Logged::Readable
-        });
-        let is_explained = has_written && self.unread_table(successor).is_none();
-        if is_explained { explained(Cause::StateLost, &successor.by) } else { None }
+        } else {
+            Symptoms { total_behind: Some(change), ..self.symptoms() }
+        };
+        symptoms.explain()
     }
 
     /// Returns the first delivery, from some input on, to another instance of the process that had
@@ -63,10 +52,10 @@ impl<'a> Evidence<'a> {
         for trace in &self.history.inputs[first..] {
             for fetch in deliveries(trace) {
                 let is_replaced = |(partition, by): &(&Partition, &Instance)| {
-                    **partition == trace.partition
+                    let is_previous_owner = **partition == trace.partition
                         && **by != fetch.by
-                        && by.process() == fetch.by.process()
-                        && of.is_none_or(|instance| instance == *by)
+                        && by.process() == fetch.by.process();
+                    is_previous_owner && of.is_none_or(|instance| instance == *by)
                 };
                 if earlier.iter().any(is_replaced) {
                     return Some(fetch);

@@ -53,10 +53,8 @@ impl<'a> Step<'a> {
         let poll = history.calls_of(input).rfind(|call| {
             // A blocking read may have been sent before the input arrived.
             let found_at = call.executed.unwrap_or(call.at);
-            call.by == *instance
-                && since <= found_at
-                && call.at < at
-                && is_poll(history, call, input)
+            let precedes_write = call.by == *instance && since <= found_at && call.at < at;
+            precedes_write && is_poll(history, call, input)
         });
         let origin = match (poll, fetch) {
             (Some(poll), _) if poll.replication.is_some() => InputOrigin::Stream(&poll.operation),
@@ -146,10 +144,10 @@ impl<'a> Step<'a> {
 /// has no token either, but its values always choose the same input.
 pub fn is_poll(history: &History, call: &Call, input: usize) -> bool {
     let mut similar = history.calls.iter().filter(|other| {
-        other.operation == call.operation
+        let has_same_form = other.operation == call.operation
             && other.inputs.is_empty()
-            && other.keys.len() == call.keys.len()
-            && other.by.process() == call.by.process()
+            && other.keys.len() == call.keys.len();
+        has_same_form && other.by.process() == call.by.process()
     });
     call.has_polled(input)
         && (call.keys.is_empty()
@@ -254,9 +252,8 @@ impl<'a> Evidence<'a> {
         let mut fetches = self.baseline.history.inputs[self.normal_input(input)].fetches.iter();
         self.history.inputs[input].outputs_in(topic).next().is_none()
             && fetches.any(|fetch| {
-                fetch.topic == *topic
-                    && fetch.by.process() == reader.process
-                    && (writer.at..reader.at).contains(&fetch.at)
+                let is_by_reader = fetch.topic == *topic && fetch.by.process() == reader.process;
+                is_by_reader && (writer.at..reader.at).contains(&fetch.at)
             })
     }
 }

@@ -1,25 +1,30 @@
-//! The causes and the timeline of inputs that still waited long after the faults.
+//! The symptoms and the timeline of inputs that still waited long after the faults.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use seedlog::error::ErrorCode;
 use seedlog::message::Api;
 use seedlog::time::Instant;
 
-use super::blocked::RECENT_FETCH;
-use super::timeline::{self, Fact, FactKind};
-use super::{Cause, Detail, Evidence, Explanation, calls, explained, explained_with};
+use super::symptoms::Symptoms;
+use super::{Evidence, Fact, FactKind, calls, timeline};
 use crate::call::Replication;
-use crate::history::{Batch, Client, Destination, Event, EventKind, Hang, Name, describe_duration};
+use crate::claim::Kind;
+use crate::history::{Destination, Event, EventKind, Hang, Record, Trace, describe_duration};
 use crate::instance::Instance;
-use crate::pace::keeps_input_idle;
 use crate::tokens::token;
 use crate::verdict::missing;
 
-/// Fewer exits can be an ordinary reaction to the fault.
-const MIN_EXITS: usize = 3;
-/// Each entry into a group takes up to two requests.
-const MIN_JOINS: usize = 4;
+/// A consumer whose last fetch is more recent than this still fetches.
+pub(super) const RECENT_FETCH: Duration = Duration::from_secs(10);
+
+/// The first waiting input of a hang that no failure has preceded.
+#[derive(Clone, Copy)]
+pub(super) struct Blocked<'a> {
+    pub hang: &'a Hang,
+    pub trace: &'a Trace,
+    pub record: &'a Record,
+}
 
 /// Returns whether clients send a request even if the application does nothing.
 const fn is_periodic(api: Api) -> bool {
@@ -33,7 +38,7 @@ const fn is_periodic(api: Api) -> bool {
     )
 }
 
-fn second_half(hang: &Hang) -> Instant {
+pub(super) fn second_half(hang: &Hang) -> Instant {
     hang.since + hang.at.since(hang.since) / 2
 }
 
@@ -77,7 +82,7 @@ impl<'a> Evidence<'a> {
     }
 
     /// Returns the running instance that last fetched from the partition, or else the newest.
-    fn awaited_instance(&self, hang: &'a Hang) -> Option<&'a Instance> {
+    pub(super) fn awaited_instance(&self, hang: &'a Hang) -> Option<&'a Instance> {
         let starts =
             self.events_until(hang).into_iter().filter(|event| event.kind == EventKind::Started);
         starts.map(|event| &event.instance).max_by_key(|instance| {
@@ -87,116 +92,30 @@ impl<'a> Evidence<'a> {
         })
     }
 
-    pub(super) fn explain_stuck(&self) -> Option<Explanation> {
-        let hang = self.history.hang.as_ref().filter(|hang| hang.is_blocked)?;
-        let general = self.kind_of_hang(hang)?;
-        let special = self.explain_block(hang, &general);
-        Some(general.narrowed_to(special))
-    }
-
-    fn kind_of_hang(&self, hang: &'a Hang) -> Option<Explanation> {
-        let mut exits = self.events_until(hang);
-        exits.retain(|event| event.at >= hang.since);
-        let mut joins = exits.clone();
-        exits.retain(|event| event.is_stop());
-        joins.retain(|event| event.kind == EventKind::Joined);
-        if let Some(exit) = exits.last().filter(|exit| exit.at >= second_half(hang)) {
-            explained(Cause::CrashLoop, &exit.instance).filter(|_| exits.len() >= MIN_EXITS)
-        } else if let Some(join) = joins.last().filter(|join| join.at >= second_half(hang)) {
-            let count = joins.iter().filter(|other| other.instance == join.instance).count();
-            explained(Cause::EndlessRebalance, &join.instance).filter(|_| count >= MIN_JOINS)
-        } else {
-            let instance = self.awaited_instance(hang)?;
-            if self.has_abandoned_offset_fetch(hang, instance) {
-                return explained(Cause::OffsetFetchNotRetried, instance);
-            }
-            if self.is_idle_after_marker(hang, instance) {
-                return explained_with(Cause::Hang, instance, Some(Detail::IdleAfterMarker));
-            }
-            let refusal = EventKind::Error(Api::Fetch, ErrorCode::NotLeaderOrFollower);
-            let is_stale = self
-                .history
-                .events_of(instance, second_half(hang))
-                .any(|event| event.kind == refusal && event.at <= hang.at);
-            let detail = is_stale.then_some(Detail::StaleLeader);
-            explained_with(Cause::Hang, instance, detail.or_else(|| self.last_step(hang, instance)))
-        }
-    }
-
-    /// Returns the step after which an instance has stopped working, if its traffic shows that.
-    fn last_step(&self, hang: &Hang, instance: &Instance) -> Option<Detail> {
-        let client = hang.clients.get(instance)?;
-        let last = |api| client.last_requests.get(&api);
-        let fetched = client.last_fetches.get(&hang.partition);
-        let is_recent = |at: &Instant| hang.at.since(*at) < RECENT_FETCH;
-        let has_stopped_after =
-            |api| fetched.is_some_and(|at| !is_recent(at) && last(api) > Some(at));
-        if has_stopped_after(Api::OffsetForLeaderEpoch) {
-            Some(Detail::NoFetchAfterValidation)
-        } else if self.has_ended_with_failed_send(hang, instance) {
-            Some(Detail::IdleAfterFailedSend)
-        } else if has_stopped_after(Api::SyncGroup) && last(Api::Heartbeat).is_some_and(is_recent) {
-            Some(Detail::NoFetchAfterRebalance)
-        } else {
-            self.quiet_topic(hang, client).map(Detail::QuietTopic)
-        }
-    }
-
-    fn has_ended_with_failed_send(&self, hang: &Hang, instance: &Instance) -> bool {
-        let batches = &self.history.batches;
-        let calls = &self.history.calls;
-        let last = batches.iter().rfind(|batch| batch.by == *instance && batch.at <= hang.at);
-        last.and_then(Batch::failure).is_some_and(|failure| {
-            let later = failure.at..hang.at;
-            failure.at < second_half(hang)
-                && !calls.iter().any(|call| {
-                    call.by == *instance && call.has_effect() && later.contains(&call.at)
-                })
-        })
-    }
-
-    /// Returns another topic that an instance has read to its end, if a restart has not helped.
-    fn quiet_topic(&self, hang: &Hang, client: &Client) -> Option<Name> {
-        let history = self.history;
-        let input = *hang.inputs.first()?;
-        let has_failure = history.calls_of(input).any(|call| call.failure.is_some())
-            || history.batches_of(input).any(|batch| batch.failure().is_some());
-        if has_failure || missing(self.baseline, history, input).is_empty() {
-            return None;
-        }
-        let mut topics = client.positions.keys().map(|partition| &partition.topic);
-        let quiet = topics.find(|topic| {
-            **topic != hang.partition.topic
-                && history.subscriptions.contains(*topic)
-                && history.batches.iter().all(|batch| batch.to.topic != **topic)
-                && self.baseline.history.batches.iter().all(|batch| batch.to.topic != **topic)
-                && (history.inputs.iter())
-                    .all(|trace| trace.partition.topic != **topic || trace.written < hang.since)
+    pub(super) fn stuck_symptoms(&self) -> Symptoms<'a> {
+        let hang = self.history.hang.as_ref().filter(|hang| hang.is_blocked);
+        let blocked = hang.filter(|_| self.is_orderly()).and_then(|hang| {
+            let trace = &self.history.inputs[self.judgment.of(Kind::Stuck).next()?.input];
+            let record =
+                trace.records.first().filter(|record| record.partition == hang.partition)?;
+            Some(Blocked { hang, trace, record })
         });
-        quiet.cloned()
+        Symptoms { hang, blocked, ..self.symptoms() }
     }
 
-    /// Returns whether no input arrived during the wait, and an instance had read past the marker
-    /// after the last one.
-    fn is_idle_after_marker(&self, hang: &Hang, instance: &Instance) -> bool {
-        let last = (self.history.inputs.iter())
-            .rfind(|trace| trace.written < hang.at && trace.partition == hang.partition)
-            .and_then(|trace| trace.records.first());
-        let position =
-            hang.clients.get(instance).and_then(|client| client.positions.get(&hang.partition));
-        self.faults(None).last().is_some_and(|(_, fault)| keeps_input_idle(self.baseline, fault))
-            && last.zip(position).is_some_and(|(record, position)| record.offset + 1 < *position)
-    }
-
-    /// Returns whether the last OffsetFetch of an instance failed long ago, and no fetch followed.
-    fn has_abandoned_offset_fetch(&self, hang: &Hang, instance: &Instance) -> bool {
-        let Some(client) = hang.clients.get(instance) else { return false };
-        let Some(&sent) = client.last_requests.get(&Api::OffsetFetch) else { return false };
-        client.last_fetches.get(&hang.partition).is_none_or(|fetched| *fetched < sent)
-            && self.history.events_of(instance, sent).any(|event| {
-                matches!(event.kind, EventKind::Error(Api::OffsetFetch, _))
-                    && event.at < second_half(hang)
-            })
+    /// Returns some events during a hang, if they go on into its second half.
+    pub(super) fn lasting_events(
+        &self,
+        hang: &'a Hang,
+        is_relevant: fn(&Event) -> bool,
+    ) -> Vec<&'a Event> {
+        let mut events = self.events_until(hang);
+        events.retain(|event| event.at >= hang.since && is_relevant(event));
+        if events.last().is_some_and(|last| last.at >= second_half(hang)) {
+            events
+        } else {
+            Vec::new()
+        }
     }
 
     pub(super) fn stuck_timeline(&self, hang: &'a Hang, input: usize) -> Vec<Fact> {

@@ -7,7 +7,7 @@ use seedlog::time::Instant;
 
 use super::Failure;
 use crate::claim::Kind;
-use crate::diagnosis::{Cause, Diagnosis, Fact, FactKind, timeline_of};
+use crate::diagnosis::{Cause, Diagnosis, Fact, idle_member_fact, timeline_of};
 use crate::history::{Control, Destination, History, Partition, Trace};
 use crate::rules::Rule;
 use crate::scope::Scope;
@@ -129,15 +129,7 @@ impl Tail<'_> {
         let history = &self.run.history;
         let mut later = history.inputs[self.inputs[0]..].iter();
         later.find(|trace| trace.partition.topic == self.partition.topic && has_effect(trace))?;
-        history.clients.iter().find_map(|(instance, client)| {
-            let (group, members) = client.members.iter().find(|(_, members)| {
-                let last_start = members.values().map(|active| active.start).max();
-                members.values().filter(|active| Some(active.end) >= last_start).count() > 1
-            })?;
-            let at = members.values().map(|active| active.start).max()?;
-            let text = format!("{instance} had several members in group {group:?} at once");
-            Some(Fact::new(at, FactKind::Lifecycle, instance, text))
-        })
+        idle_member_fact(history)
     }
 
     fn diagnose(&self, scope: &Scope) -> Option<Diagnosis> {

@@ -3,13 +3,11 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::diagnosis::{Row, row};
 use super::verdict::letters;
 use crate::baseline::Baseline;
 use crate::blind_spots::blind_spots;
 use crate::call::{Call, CallError, Failure};
 use crate::claim::{Claim, Kind};
-use crate::diagnosis::Cause::*;
 use crate::fault::Action::{Kill, Pause};
 use crate::fault::{Fault, Target};
 use crate::fixtures::Sent::*;
@@ -29,7 +27,7 @@ impl Builder {
     }
 
     /// Turns the inputs into HTTP requests that have failed.
-    fn reject(&mut self) -> &mut Builder {
+    pub fn reject(&mut self) -> &mut Builder {
         for trace in &mut self.accept(None).history.inputs {
             trace.submission = Some(Submission::Failed("got status 500".into()));
         }
@@ -38,7 +36,7 @@ impl Builder {
 }
 
 /// Lets the first call fail, and some later connections.
-fn reconnect(builder: &mut Builder, attempts: usize) -> &mut Builder {
+pub fn reconnect(builder: &mut Builder, attempts: usize) -> &mut Builder {
     builder.fetch(0..4).call("POST /charges", 0..1, failed);
     for _ in 0..attempts {
         builder.event(history::EventKind::Unreachable("api".into()));
@@ -50,22 +48,27 @@ pub fn ignored(call: &mut Call) {
     call.rows = Some(0);
 }
 
-fn failed(call: &mut Call) {
+pub fn failed(call: &mut Call) {
     let error = CallError::Disconnected;
     call.committed = None;
     call.failure = Some(Failure { at: call.at, error });
 }
 
-fn polled(call: &mut Call) {
+pub fn committed_late(call: &mut Call) {
+    call.is_in_transaction = true;
+    call.committed = Some(call.at + std::time::Duration::from_secs(1));
+}
+
+pub fn polled(call: &mut Call) {
     call.returned = std::mem::take(&mut call.inputs);
 }
 
-fn without_token(call: &mut Call) {
+pub fn without_token(call: &mut Call) {
     call.inputs = Vec::new();
     call.overwrites = true;
 }
 
-fn with_new_key(call: &mut Call) {
+pub fn with_new_key(call: &mut Call) {
     call.idempotency_key = Some(call.transaction);
 }
 
@@ -78,104 +81,34 @@ pub fn caller(calls: &[&str]) -> Baseline {
     })
 }
 
-fn inbox() -> Baseline {
+pub fn inbox() -> Baseline {
     caller(&["INSERT seen", "INSERT payments"])
 }
 
-fn charger() -> Baseline {
+pub fn charger() -> Baseline {
     caller(&["POST /charges"])
 }
 
-fn publisher() -> Baseline {
+pub fn publisher() -> Baseline {
     baseline_of(|it, inputs| _ = it.ok("INSERT orders", inputs.clone()).handle(inputs))
 }
 
-fn enqueue(builder: &mut Builder, inputs: Range<usize>) -> &mut Builder {
+pub fn enqueue(builder: &mut Builder, inputs: Range<usize>) -> &mut Builder {
     builder.fetch(inputs.clone()).ok("INSERT outbox", inputs.clone()).commit(inputs.end);
     builder.call("SELECT outbox", inputs, polled)
 }
 
-fn outbox() -> Baseline {
+pub fn outbox() -> Baseline {
     baseline_of(|it, inputs| {
         enqueue(it, inputs.clone()).send(inputs.clone(), Written);
         it.call("DELETE outbox", inputs, without_token);
     })
 }
 
-#[rustfmt::skip]
-pub const LOSSES: &[Row] = &[
-    row(MarkerInSeparateTransaction, inbox, |it| {
-        it.fetch(0..4).ok("INSERT seen", 0..4).kill().call("INSERT seen", 0..4, ignored).commit(4)
-    }),
-    // No later delivery has met the marker.
-    row(CommitBeforeProcessing, inbox, |it| {
-        it.fetch(0..4).commit(4).ok("INSERT seen", 0..4).fault(Kill)
-    }),
-    row(Unknown, inbox, |it| it.fetch(0..4).ok("INSERT seen", 0..4).commit(4)),
-    row(SplitTransaction, inbox, |it| it.reject().ok("INSERT seen", 0..4)),
-    row(DualWrite, publisher, |it| it.reject().ok("INSERT orders", 0..4)),
-    row(DualWrite, publisher, |it| {
-        it.fetch(0..4).ok("INSERT orders", 0..4).kill();
-        it.call("INSERT orders", 0..4, ignored).commit(4)
-    }),
-    row(OutboxRemovedBeforeAck, outbox, |it| {
-        enqueue(it, 0..4).call("DELETE outbox", 0..4, without_token).send(0..4, Dropped).fault(Kill)
-    }),
-    row(SwallowedError, charger, |it| it.fetch(0..4).call("POST /charges", 0..4, failed).commit(4)),
-    row(SwallowedError, charger, |it| reconnect(it, 3).commit(4)),
-    row(RetriesExhausted, charger, |it| reconnect(it, 11).commit(4)),
-    row(SwallowedError, charger, |app| {
-        app.fetch(0..4).commit(4).call("POST /charges", 0..4, failed)
-    }),
-    row(CommitBeforeProcessing, charger, |app| {
-        app.fetch(0..4).commit(4).call("POST /charges", 0..4, failed).fault(Kill)
-    }),
-    row(IdempotencyKeyReused, charger, |it| {
-        it.fetch(0..4).call("POST /charges", 0..3, with_new_key).kill();
-        it.call("POST /charges", 3..4, |it| { it.idempotency_key = Some(0);
-                                            it.rows = Some(0); });
-        it.commit(4)
-    }),
-];
-
-#[rustfmt::skip]
-pub const DUPLICATES: &[Row] = &[
-    row(RetryWithoutIdempotencyKey, charger, |it| {
-        it.fetch(0..4).ok("POST /charges", 0..4).ok("POST /charges", 3..4)
-    }),
-    row(IdempotencyKeyChanged, charger, |it| {
-        it.call("POST /charges", 0..4, with_new_key).call("POST /charges", 3..4, with_new_key)
-    }),
-    row(
-        MarkerInSeparateTransaction,
-        || caller(&["SELECT seen", "INSERT payments", "INSERT seen"]),
-        |it| it.fetch(0..4).ok("INSERT payments", 0..4).kill().ok("INSERT payments", 0..4),
-    ),
-    row(NonIdempotentWrite, inbox, |it| {
-        it.fetch(0..4).ok("INSERT payments", 0..4).kill().ok("INSERT payments", 0..4)
-    }),
-    row(OutboxResend, outbox, |it| {
-        enqueue(it, 0..4).send(0..4, Written).fault(Kill).start("app#2");
-        it.call("SELECT outbox", 0..4, polled).send(0..4, Written)
-    }),
-];
-
-fn overtaken(builder: &mut Builder) -> &mut Builder {
+pub fn overtaken(builder: &mut Builder) -> &mut Builder {
     builder.call("SELECT accounts", 0..1, without_token).fault(Pause).start("app#2");
     builder.call("UPDATE accounts", 0..4, without_token).by("app#1")
 }
-
-#[rustfmt::skip]
-pub const CHECKS: &[Row] = &[
-    row(LostUpdate, adder, |it| overtaken(it).call("UPDATE accounts", 0..1, without_token)),
-    // The update adds to the value, finds a newer version, or is for another row.
-    row(Unknown, adder, |it| overtaken(it).call("UPDATE accounts", 0..1, |it| it.inputs.clear())),
-    row(Unknown, adder, |it| overtaken(it).call("UPDATE accounts", 0..1, ignored)),
-    row(Unknown, adder, |it| {
-        overtaken(it).call("UPDATE accounts", 0..1, |it| { it.keys = vec![1];
-                                                         it.overwrites = true; })
-    }),
-];
 
 fn results(baseline: &Baseline, act: fn(&mut Builder) -> &mut Builder) -> String {
     letters(&act(Builder::new().inputs(4)).judge(baseline).results)

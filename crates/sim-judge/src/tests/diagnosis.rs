@@ -1,28 +1,27 @@
-//! Each cause with a history that shows it, and similar histories that do not.
+//! Timelines and fixes, and the histories that the examples of several causes share.
 
 use std::ops::Range;
 
-use seedlog::error::ErrorCode::{InvalidProducerEpoch, NotEnoughReplicas, UnknownServerError};
-use seedlog::message::{Api, produce};
+use seedlog::error::ErrorCode::UnknownServerError;
+use seedlog::message::produce;
 
-use super::{calls, production, stores};
 use crate::baseline::Baseline;
 use crate::call::{Call, CallError, Failure};
 use crate::claim::Kind;
 use crate::diagnosis::Cause::{self, *};
 use crate::diagnosis::{Culprit, Diagnosis, Software, diagnose, recognize};
-use crate::fault::Action::{BrokerCrash, Hold, Kill, Outage, Pause, RegistryOutage};
+use crate::fault::Action::Kill;
 use crate::fixtures::Sent::*;
 use crate::fixtures::*;
-use crate::history::{Destination, EventKind, Signature, Start};
+use crate::history::{Signature, Start};
 use crate::verdict::Violation;
 
 const LOST: Violation = Violation::Claim(Kind::Lost);
-const FAILED: Sent = Rejected(UnknownServerError);
+pub const FAILED: Sent = Rejected(UnknownServerError);
 
 /// A history with four inputs, and the cause that it must get.
 pub struct Row {
-    cause: Cause,
+    pub cause: Cause,
     baseline: fn() -> Baseline,
     act: fn(&mut Builder) -> &mut Builder,
 }
@@ -35,11 +34,11 @@ pub const fn row(
     Row { cause, baseline, act }
 }
 
-fn early_committer() -> Baseline {
+pub fn early_committer() -> Baseline {
     baseline_of(|it, inputs| _ = it.fetch(inputs.clone()).commit(inputs.end).send(inputs, Written))
 }
 
-fn background_worker() -> Baseline {
+pub fn background_worker() -> Baseline {
     baseline_of(|app, inputs| {
         app.fetch(inputs.clone()).commit(inputs.end);
         for input in inputs {
@@ -48,273 +47,53 @@ fn background_worker() -> Baseline {
     })
 }
 
-fn auditor() -> Baseline {
+pub fn auditor() -> Baseline {
     baseline_of(|it, inputs| {
         it.fetch(inputs.clone()).send_to("audit", inputs.clone(), Written);
         it.commit(inputs.end).send(inputs, Written);
     })
 }
 
-fn separate_committer() -> Baseline {
+pub fn separate_committer() -> Baseline {
     baseline_of(|it, inputs| {
         transactional(it).fetch(inputs.clone()).send(inputs.clone(), Written);
         it.end(true).commit(inputs.end);
     })
 }
 
-fn transactional(builder: &mut Builder) -> &mut Builder {
+pub fn transactional(builder: &mut Builder) -> &mut Builder {
     builder.is_transactional = true;
     builder
 }
 
-fn from_sequence(builder: &mut Builder, first: i32) -> &mut Builder {
+pub fn from_sequence(builder: &mut Builder, first: i32) -> &mut Builder {
     builder.sequence = Some(first);
     builder
 }
 
-#[rustfmt::skip]
-const LOSSES: &[Row] = &[
-    row(IgnoredSendTimeout, copier, |app| {
-        app.fetch(0..4).fault(Outage).send(0..4, Dropped).wait(120_000).commit(4)
-    }),
-    // The records may have expired in the producer's queue.
-    row(Unknown, copier, |app| app.fetch(0..4).fault(Outage).wait(120_000).commit(4).fault(Kill)),
-    row(CommitBeforeAck, early_committer, |it| {
-        it.fetch(0..4).fault(Hold).commit(4).send(0..4, Dropped).fault(Kill)
-    }),
-    // On a busy machine, an output can stay in the producer for any time.
-    row(CommitBeforeAck, early_committer, |app| app.fetch(0..4).commit(4).wait(999).fault(Kill)),
-    row(CommitBeforeProcessing, background_worker, |app| {
-        app.fetch(0..4).send(0..1, Dropped).commit(4).fault(Kill)
-    }),
-    row(CommitBeforeAck, background_worker, |app| {
-        app.fetch(0..4).send(0..4, Dropped).commit(4).fault(Kill)
-    }),
-    row(CommitBeforeProcessing, inserter, |it| it.fetch(0..4).commit(4).fault(Kill)),
-    // The restart has emptied the sink.
-    row(Unknown, inserter, |it| {
-        for rows in [0..4, 0..0] {
-            it.history.set_rows(&Destination::Sink, rows, it.history.active);
-        }
-        it.fetch(0..4).commit(4).fault(Kill)
-    }),
-    // Another topic is acknowledged before the commit.
-    row(CommitBeforeAck, auditor, |it| {
-        it.fetch(0..4).send_to("audit", 0..4, Written).commit(4).send(0..4, Dropped).fault(Kill)
-    }),
-    // Another process commits first.
-    row(IgnoredSendError, copier, |it| {
-        it.start("metrics#1").group = "metrics";
-        it.fetch(0..4).commit(4).by("app#1").group = "billing";
-        it.fetch(0..4).send(0..4, FAILED).commit(4)
-    }),
-    row(HighestOffset, copier, |it| {
-        it.fetch(0..4).send(0..1, Dropped).send(1..4, Written).commit(4).fault(Kill)
-    }),
-    row(IgnoredSendError, copier, |it| it.fetch(0..4).send(0..4, FAILED).commit(4)),
-    row(RetriesExhausted, copier, |it| {
-        it.fetch(0..4).send(0..4, FAILED).send(0..4, FAILED).commit(4)
-    }),
-    // The kill may have come before the next retry.
-    row(CommitBeforeAck, copier, |it| {
-        let retriable = Rejected(NotEnoughReplicas);
-        it.fetch(0..4).send(0..4, retriable).send(0..4, retriable).commit(4).fault(Kill)
-    }),
-    row(DroppedInFailover, copier, |it| {
-        it.fetch(0..4).fault(BrokerCrash).send(0..4, Dropped).commit(4)
-    }),
-    row(IgnoredRedelivery, copier, |it| {
-        it.fetch(0..2).send(0..2, Dropped).fault(Kill).start("app#2").fetch(0..2).handle(2..4)
-    }),
-    // The new instance also drops new inputs, as one does that has lost its table.
-    row(Unknown, copier, |it| it.fetch(0..2).fault(Kill).start("app#2").fetch(0..4).commit(4)),
-    row(Unknown, copier, |it| it.fetch(0..4).commit(4)),
-    row(Skipped, copier, |it| it.handle(2..4)),
-    row(Acks, copier, |it| {
-        it.acks = produce::Acks::Leader;
-        it.fetch(0..4).send(0..4, Discarded).commit(4)
-    }),
-    // With acks=all, nothing explains a missing record.
-    row(Unknown, copier, |it| it.fetch(0..4).send(0..4, Discarded).commit(4)),
-    row(SequenceReused, copier, |it| {
-        from_sequence(it, 0).fetch(0..4).send(0..2, Unacknowledged);
-        from_sequence(it, 0).send(2..4, Discarded).commit(4)
-    }),
-    row(BatchNotRetried, copier, |it| {
-        from_sequence(it, 0).fetch(0..4).send(0..2, Rejected(NotEnoughReplicas));
-        it.send(2..4, Written);
-        it.history.batches[1].at = it.history.batches[0].at;
-        it.commit(4)
-    }),
-    // The later batch came only after the error, so the application may have known it.
-    row(IgnoredSendError, copier, |it| {
-        from_sequence(it, 0).fetch(0..4).send(0..2, Rejected(NotEnoughReplicas));
-        it.send(2..4, Written).commit(4)
-    }),
-    row(CommitAfterFailedSend, transactional_copier, |it| {
-        transactional(it).fetch(0..4).send(0..4, FAILED).send_offset(4).end(true)
-    }),
-    row(AbortWithoutRewind, transactional_copier, |it| {
-        transactional(it).fetch(0..2).send(0..2, Written).end(false).handle(2..4)
-    }),
-    row(AbortWithoutRewind, transactional_copier, |it| {
-        let fenced = EventKind::Error(Api::TxnOffsetCommit, InvalidProducerEpoch);
-        transactional(it).fetch(0..2).event(fenced).handle(2..4)
-    }),
-    row(Unknown, transactional_copier, |it| transactional(it).fetch(0..2).handle(2..4)),
-    row(CommitOutsideTransaction, transactional_copier, |it| {
-        transactional(it).fetch(0..4).send(0..4, Written).commit(4).end(false)
-    }),
-];
-
-#[rustfmt::skip]
-const DUPLICATES: &[Row] = &[
-    row(ResendAfterRestart, producer, |it| {
-        it.accept(None).send(0..4, Written).fault(Kill).by("app#2").send(0..4, Written)
-    }),
-    row(Reprocessing, copier, |it| {
-        it.fetch(0..4).send(0..4, Written).fault(Kill).start("app#2").handle(0..4)
-    }),
-    row(RetryWithoutIdempotence, copier, |it| {
-        it.fetch(0..4).send(0..4, Unacknowledged).send(0..4, Written)
-    }),
-    row(Resend, copier, |it| {
-        from_sequence(it, 0).fetch(0..4).send(0..4, Unacknowledged).send(0..4, Written)
-    }),
-    row(Resend, copier, |it| {
-        let now = it.fetch(0..4).send(0..4, Written).wait(2_000).history.active;
-        it.history.batches[0].response.iter_mut().for_each(|reply| reply.at = now);
-        it.send(0..4, Written)
-    }),
-    row(Unknown, copier, |it| it.fetch(0..4).send(0..4, Written).send(0..4, Written)),
-    row(Zombie, copier, |it| {
-        it.fetch(0..4).fault(Pause).start("app#2").handle(0..4);
-        it.by("app#1").event(EventKind::Resumed).send(0..4, Written)
-    }),
-    // The paused instance wrote before its pause.
-    row(Reprocessing, copier, |it| {
-        it.fetch(0..4).send(0..4, Written).fault(Pause).start("app#2").handle(0..4);
-        it.by("app#1").event(EventKind::Resumed)
-    }),
-    row(NonIdempotentWrite, inserter, |it| {
-        it.fetch(0..4).insert(0..4).fault(Kill).start("app#2").fetch(0..4).insert(0..4)
-    }),
-    row(OutputOutsideTransaction, transactional_copier, |it| {
-        it.fetch(0..4).send(0..4, Written).fault(Kill).start("app#2");
-        it.fetch(0..4).send(0..4, Written).send_offset(4).end(true)
-    }),
-    row(CommitOutsideTransaction, separate_committer, |it| {
-        transactional(it).fetch(0..4).send(0..4, Written).end(true).fault(Kill).start("app#2");
-        it.fetch(0..4).send(0..4, Written).end(true).commit(4)
-    }),
-    row(TransactionRepeated, transactional_copier, |it| {
-        transactional(it).fetch(0..4).send(0..4, Written).send_offset(2).end(true).fault(Kill);
-        it.start("app#2").handle(2..4)
-    }),
-    row(UnfencedCommit, transactional_copier, |it| {
-        it.has_generation = false;
-        transactional(it).fetch(0..4).fault(Pause).start("app#2").handle(0..4);
-        it.by("app#1").event(EventKind::Resumed).send(0..4, Written).send_offset(4).end(true)
-    }),
-];
-
-#[rustfmt::skip]
-const REORDERINGS: &[Row] = &[
-    row(FailedSendOvertaken, copier, |it| {
-        it.fetch(0..4).send(0..2, FAILED).send(2..4, Written).start("app#2").handle(0..2)
-    }),
-    row(RetryWithoutIdempotence, copier, |it| {
-        it.fetch(0..4).send(0..2, Rejected(NotEnoughReplicas)).wait(5);
-        it.send(2..4, Written).send(0..2, Written)
-    }),
-    row(OutOfOrderProcessing, copier, |it| it.fetch(0..4).send(2..4, Written).send(0..2, Written)),
-    row(RetryWithoutIdempotence, copier, |it| {
-        it.fetch(0..4).send(0..2, Dropped).send(2..4, Written).send(0..2, Written)
-    }),
-];
-
-#[rustfmt::skip]
-const CHECKS: &[Row] = &[
-    row(NonIdempotentWrite, adder, |it| {
-        it.fetch(0..4).fault(Kill).check(true).start("app#2").fetch(0..4)
-    }),
-    // The check does not say whether too much or too little was added.
-    row(Unknown, adder, |it| it.fetch(0..4).fault(Kill).start("app#2").fetch(0..4)),
-    row(CommitBeforeProcessing, adder, |it| {
-        it.fetch(0..4).commit(4).fault(Kill).check(false).start("app#2")
-    }),
-    row(Unknown, adder, |it| it.fetch(0..4).commit(4).fault(Kill).check(true).start("app#2")),
-    row(Zombie, adder, |it| {
-        it.fetch(0..4).fault(Pause).start("app#2").fetch(0..4).check(true);
-        it.by("app#1").event(EventKind::Resumed)
-    }),
-];
-
-fn joiner() -> Baseline {
+pub fn joiner() -> Baseline {
     baseline_of(|it, inputs| _ = load_table(it).handle(inputs))
 }
 
-fn load_table(builder: &mut Builder) -> &mut Builder {
+pub fn load_table(builder: &mut Builder) -> &mut Builder {
     builder.client().loaded.entry("customers".into()).or_default();
     builder
 }
 
-fn counter() -> Baseline {
+pub fn counter() -> Baseline {
     baseline_of(|it, inputs| _ = it.handle(inputs.clone()).count(inputs.clone(), inputs.start))
 }
 
-/// Losses without commits, and for lack of a schema or a table.
-const OTHER_LOSSES: &[Row] = &[
-    row(ResponseBeforeAck, producer, |it| it.accept(Some("app#1")).send(0..4, FAILED).restart()),
-    row(FailedSendDropped, producer, |it| it.send(0..4, FAILED).accept(Some("app#1")).restart()),
-    row(Unknown, producer, |it| it.accept(Some("app#1")).restart()),
-    row(DoneBeforeAck, producer, |it| it.accept(None).send(0..4, Dropped).fault(Kill).restart()),
-    row(PositionBeforeAck, producer, |it| {
-        it.fetch(0..2).fault(Kill).start("app#2").fetch(2..4).send(2..4, Written).restart()
-    }),
-    row(Unknown, producer, |app| {
-        let partition = app.history.inputs[0].partition.clone();
-        let at = app.fetch(0..4).fault(Kill).start("app#2").history.active;
-        app.request(Api::JoinGroup, None).request(Api::OffsetFetch, None);
-        app.client().starts.insert(partition, Start { at, offset: 4, is_at_end: false });
-        app.wait(10).inputs(1).fetch(4..5).send(4..5, Written).restart()
-    }),
-    row(StartAtEnd, producer, |it| {
-        let partition = it.history.inputs[0].partition.clone();
-        let at = it.history.active;
-        it.client().starts.insert(partition, Start { at, offset: 2, is_at_end: true });
-        it.fetch(2..4).send(2..4, Written).restart()
-    }),
-    row(RegistryErrorSkipped, copier, |it| it.fetch(0..4).fault(RegistryOutage).commit(4)),
-    row(Unknown, copier, |it| it.fault(RegistryOutage).wait(20_000).fetch(0..4).commit(4)),
-    row(TableNotLoaded, joiner, |it| {
-        it.client();
-        it.fetch(0..4).commit(4)
-    }),
-    row(Unknown, joiner, |it| load_table(it).fetch(0..4).commit(4)),
-];
-
-const CHANGES: &[Row] = &[
-    row(StateLost, counter, |it| it.handle(0..2).start("app#2").handle(2..4).count(2..4, 0)),
-    row(StateUpdatedTwice, counter, |it| it.fetch(0..2).handle(0..4).count(0..4, 2)),
-    row(Unknown, counter, |it| it.handle(0..4).count(0..4, 2)),
-    row(Unknown, counter, |it| it.handle(0..4).count(2..4, 0)),
-];
-
-fn rejected(call: &mut Call) {
+pub fn rejected(call: &mut Call) {
     call.committed = None;
     call.failure = Some(Failure { at: call.at, error: CallError::Status(409) });
 }
 
-fn with_key(call: &mut Call) {
+pub fn with_key(call: &mut Call) {
     call.idempotency_key = Some(call.inputs[0].try_into().unwrap());
 }
 
-fn charger() -> Baseline {
-    calls::caller(&["POST /charges"])
-}
-
-fn worker_pool() -> Baseline {
+pub fn worker_pool() -> Baseline {
     baseline_of(|app, inputs| {
         app.fetch(inputs.clone());
         for input in inputs.clone().rev() {
@@ -324,55 +103,21 @@ fn worker_pool() -> Baseline {
     })
 }
 
-fn store(app: &mut Builder, inputs: Range<usize>) -> &mut Builder {
+pub fn store(app: &mut Builder, inputs: Range<usize>) -> &mut Builder {
     app.fetch(inputs.clone()).ok("INSERT events", inputs.clone()).commit(inputs.end)
 }
 
-fn hidden_relay() -> Baseline {
+pub fn hidden_relay() -> Baseline {
     baseline_of(|app, inputs| {
         store(app, inputs.clone()).call("SELECT events", 0..1, |call| call.inputs.clear());
         app.send(inputs, Written);
     })
 }
 
-fn fail_first_call(app: &mut Builder) -> &mut Builder {
+pub fn fail_first_call(app: &mut Builder) -> &mut Builder {
     app.fetch(0..4).call("POST /charges", 0..1, rejected).ok("POST /charges", 1..3).commit(3);
     app.ok("POST /charges", 3..4).commit(4)
 }
-
-#[rustfmt::skip]
-const FAILED_CALLS: &[Row] = &[
-    row(HighestOffset, worker_pool, |app| {
-        app.fetch(0..4).ok("POST /charges", 1..4).commit(4).fault(Kill)
-    }),
-    row(HighestOffset, worker_pool, |app| fail_first_call(app).fault(Kill)),
-    row(Unknown, hidden_relay, |app| store(app, 0..4).fault(Kill)),
-    row(SwallowedError, worker_pool, fail_first_call),
-    row(SwallowedError, charger, |app| fail_first_call(app).fault(Kill)),
-    row(RetriesExhausted, charger, |app| {
-        app.fetch(0..4).call("POST /charges", 0..4, rejected);
-        app.call("POST /charges", 0..4, rejected).commit(4)
-    }),
-    // The second child row is not a retry of the first.
-    row(SwallowedError, || calls::caller(&["INSERT items", "INSERT items"]), |app| {
-        app.fetch(0..4).call("INSERT items", 0..4, rejected).ok("INSERT items", 0..4).commit(4)
-    }),
-    row(MarkerInSeparateTransaction, || calls::caller(&["INSERT orders", "INSERT items"]), |app| {
-        app.fetch(0..4).ok("INSERT orders", 0..4).fault(Kill).start("app#2").fetch(0..4);
-        app.call("INSERT orders", 0..4, |call| call.rows = Some(0));
-        app.ok("SELECT orders", 0..4).commit(4)
-    }),
-    row(IdempotencyBodyChanged, || calls::caller(&["POST /charges", "INSERT paid"]), |app| {
-        app.fetch(0..4).call("POST /charges", 0..4, with_key);
-        app.call("INSERT paid", 0..4, |call| call.committed = None).fault(Kill).start("app#2");
-        app.fetch(0..4).call("POST /charges", 0..4, |call| {
-            with_key(call);
-            rejected(call);
-            call.has_key_conflict = true;
-        });
-        app.commit(4)
-    }),
-];
 
 pub fn diagnosis(row: &Row, violation: Violation) -> Diagnosis {
     let baseline = (row.baseline)();
@@ -389,41 +134,6 @@ pub fn diagnosis(row: &Row, violation: Violation) -> Diagnosis {
     };
     assert!(has_occurred, "{:?}: {judgment:?}", row.cause);
     diagnose(&baseline, &builder.history, &judgment, violation)
-}
-
-#[test]
-fn each_cause_needs_its_evidence() {
-    let tables = [
-        (Violation::Claim(Kind::Lost), LOSSES),
-        (Violation::Claim(Kind::Duplicated), DUPLICATES),
-        (Violation::Claim(Kind::Reordered), REORDERINGS),
-        (Violation::Claim(Kind::Lost), OTHER_LOSSES),
-        (Violation::Claim(Kind::Changed), CHANGES),
-        (Violation::Check, CHECKS),
-        (LOST, FAILED_CALLS),
-        (LOST, production::LOSSES),
-        (Violation::Claim(Kind::Duplicated), production::DUPLICATES),
-        (Violation::Claim(Kind::Reordered), production::REORDERINGS),
-        (Violation::Claim(Kind::Stuck), production::HANGS),
-        (Violation::Claim(Kind::Lost), calls::LOSSES),
-        (Violation::Claim(Kind::Duplicated), calls::DUPLICATES),
-        (Violation::Check, calls::CHECKS),
-        (LOST, stores::LOSSES),
-        (Violation::Claim(Kind::Duplicated), stores::DUPLICATES),
-    ];
-    for (violation, rows) in tables {
-        for (number, row) in rows.iter().enumerate() {
-            assert_eq!(diagnosis(row, violation).cause, row.cause, "{violation:?}, row {number}");
-        }
-    }
-    let in_corpus = [IdleMember, PendingEntryNotClaimed];
-    for cause in Cause::OF_APPLICATIONS.iter().chain(Cause::OF_CALLS).chain(Cause::OF_PRODUCTION) {
-        assert!(
-            in_corpus.contains(cause)
-                || tables.iter().any(|(_, rows)| rows.iter().any(|it| it.cause == *cause)),
-            "{cause:?}"
-        );
-    }
 }
 
 #[test]

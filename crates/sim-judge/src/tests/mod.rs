@@ -1,17 +1,17 @@
 //! Tests with histories instead of processes. `sim/tests/test/` and `examples/` run real
 //! applications.
 
-mod calls;
+pub mod calls;
 mod content;
 mod coverage;
-mod diagnosis;
+pub mod diagnosis;
 mod inventory;
 mod lineage;
 mod model;
 mod no_commits;
 mod plan;
-mod production;
-mod races;
+pub mod production;
+pub mod races;
 mod service;
-mod stores;
+pub mod stores;
 mod verdict;

@@ -2,16 +2,15 @@
 
 use std::time::Duration;
 
-use seedlog::error::ErrorCode::{self, NotEnoughReplicas, RebalanceInProgress};
-use seedlog::message::Api;
+use seedlog::error::ErrorCode::{self};
 
-use super::diagnosis::{Row, diagnosis, row};
+use super::diagnosis::{diagnosis, row};
 use super::service::{Service, exactly_once, test, test_with};
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::diagnosis::Cause::*;
 use crate::diagnosis::Culprit;
-use crate::fault::Action::{self, Backlog, Join, Kill, MalformedRecord, Outage, Terminate};
+use crate::fault::Action::{self, Backlog, Join, Outage, Terminate};
 use crate::fixtures::Sent::*;
 use crate::fixtures::*;
 use crate::history::{Destination, EventKind, ExtraKind, ExtraRecord, Hang, Partition, Submission};
@@ -19,11 +18,11 @@ use crate::tokens::COMMON_PREFIX_TOKENS;
 use crate::verdict::{IncrementalJudge, Violation, judge, may_be_exhausted};
 
 impl Builder {
-    fn exit(&mut self) -> &mut Builder {
+    pub fn exit(&mut self) -> &mut Builder {
         self.event(EventKind::Exited("exited".into()))
     }
 
-    fn call_invalid(&mut self, input: usize) -> &mut Builder {
+    pub fn call_invalid(&mut self, input: usize) -> &mut Builder {
         let at = self.wait(1).history.active;
         let invalid =
             Submission::Invalid { at, by: self.by.clone(), reason: "got status 400".into() };
@@ -31,20 +30,20 @@ impl Builder {
         self
     }
 
-    fn next_round(&mut self) -> &mut Builder {
+    pub fn next_round(&mut self) -> &mut Builder {
         let now = self.wait(1).history.active;
         self.history.round_starts.push(now);
         self
     }
 
-    fn library(&mut self, name: &str) -> &mut Builder {
+    pub fn library(&mut self, name: &str) -> &mut Builder {
         let signature = self.history.signatures.entry("app".into()).or_default();
         signature.libraries.insert(name.into(), "2".into());
         self
     }
 
     /// Hangs at the second gap, and meanwhile fetches the earlier inputs some times.
-    fn hang_with_rewinds(&mut self, times: usize) -> &mut Builder {
+    pub fn hang_with_rewinds(&mut self, times: usize) -> &mut Builder {
         self.history.inputs.iter_mut().for_each(|trace| trace.records[0].offset += 1);
         let since = self.fault(Action::CompactedInput).gap().handle(0..2).history.active;
         for _ in 0..times {
@@ -54,25 +53,25 @@ impl Builder {
         self
     }
 
-    fn copy_all(&mut self) -> &mut Builder {
+    pub fn copy_all(&mut self) -> &mut Builder {
         self.fetch(0..4).send(0..4, Written)
     }
 
-    fn take_over(&mut self) -> &mut Builder {
+    pub fn take_over(&mut self) -> &mut Builder {
         self.start("app#2").handle(0..4)
     }
 
-    fn input_partition(&self) -> Partition {
+    pub fn input_partition(&self) -> Partition {
         self.history.inputs[0].partition.clone()
     }
 
     /// Moves the third input and all later ones by one offset.
-    fn gap(&mut self) -> &mut Builder {
+    pub fn gap(&mut self) -> &mut Builder {
         self.history.inputs[2..].iter_mut().for_each(|trace| trace.records[0].offset += 1);
         self
     }
 
-    fn extra(&mut self, kind: ExtraKind) -> &mut Builder {
+    pub fn extra(&mut self, kind: ExtraKind) -> &mut Builder {
         let record = ExtraRecord {
             at: self.history.active,
             partition: self.input_partition(),
@@ -83,7 +82,7 @@ impl Builder {
         self.gap()
     }
 
-    fn hang(&mut self) -> &mut Builder {
+    pub fn hang(&mut self) -> &mut Builder {
         let since = self.history.active;
         let at = self.wait(600_000).history.active;
         self.history.hang = Some(Hang {
@@ -97,147 +96,47 @@ impl Builder {
         self
     }
 
-    fn leave_after(&mut self, millis: u64) -> &mut Builder {
+    /// Hangs, and has an event some times near the end.
+    pub fn hang_with(&mut self, kind: EventKind, times: usize) -> &mut Builder {
+        let at = self.handle(0..2).hang().history.active;
+        for _ in 0..times {
+            self.history.add_event(at, &self.by, kind.clone());
+        }
+        self
+    }
+
+    pub fn leave_after(&mut self, millis: u64) -> &mut Builder {
         self.client().max_poll_interval = Some(Duration::from_secs(300));
         self.wait(millis).event(EventKind::Left).event(EventKind::Joined)
     }
 
-    fn drop_second_input(&mut self) -> &mut Builder {
+    pub fn drop_second_input(&mut self) -> &mut Builder {
         self.fault(Backlog).inputs(8).handle(0..1).fetch(1..2).handle(2..12)
     }
 
-    fn split_key(&mut self) -> &mut Builder {
+    pub fn split_key(&mut self) -> &mut Builder {
         self.handle(0..2).partition = 1;
         self.handle(2..4)
     }
 }
 
-fn gateway() -> Baseline {
+pub fn gateway() -> Baseline {
     let mut app = Builder::new();
     app.inputs(2 * COUNT).accept(Some("app#1")).send(0..2 * COUNT, Written);
     Baseline::new([&app.history; 2], COUNT, destinations()).unwrap()
 }
 
-fn last_offset_committer() -> Baseline {
+pub fn last_offset_committer() -> Baseline {
     baseline_of(|app, inputs| {
         app.fetch(inputs.clone()).send(inputs.clone(), Written).commit(inputs.end - 1);
     })
 }
 
-pub const LOSSES: &[Row] = &[
-    row(FetchedAndDropped, copier, Builder::drop_second_input),
-    // The stop came long after the loss.
-    row(FetchedAndDropped, copier, |app| app.drop_second_input().fault(Terminate).exit()),
-    row(Unknown, copier, |app| app.drop_second_input().fault(Kill)),
-    // Only outputs that overtake each other show that the first input may have been unfinished.
-    row(Unknown, copier, |app| app.fetch(0..4).send(1..4, Written).commit(4).fault(Kill)),
-    row(HighestOffset, copier, |app| {
-        app.fetch(0..4).send(2..4, Written).send(1..2, Written).commit(4).fault(Kill)
-    }),
-    // The stock of one product may have run out.
-    row(Unknown, copier, |app| {
-        app.fault(Backlog).inputs(8).handle(0..9).fetch(9..10).handle(10..12)
-    }),
-    // Nothing shows a filter for duplicates.
-    row(Unknown, copier, |app| app.fetch(0..2).fault(Kill).start("app#2").fetch(0..2).handle(2..4)),
-    row(Unknown, copier, |app| {
-        app.fetch(0..2).send(0..2, Dropped).fault(Kill).start("app#2");
-        app.fetch(0..2).send(0..1, Written).handle(2..4)
-    }),
-    row(DroppedInRebalance, copier, |app| {
-        app.fetch(0..2).fault(Join).event(EventKind::Joined).handle(2..4)
-    }),
-    row(CommitBeforeAck, copier, |app| {
-        app.fetch(0..4).fault(Outage).send(0..4, Rejected(NotEnoughReplicas));
-        app.send(0..4, Rejected(NotEnoughReplicas)).fault(Terminate).commit(4).exit()
-    }),
-    row(NoFlushAtShutdown, producer, |app| {
-        app.accept(None).send(0..4, Rejected(NotEnoughReplicas)).fault(Terminate).exit().restart()
-    }),
-    row(NoFlushAtShutdown, producer, |app| app.accept(None).fault(Terminate).exit().restart()),
-    row(RejectedAsInvalid, gateway, |app| {
-        app.accept(Some("app#1")).send(0..1, Rejected(NotEnoughReplicas)).call_invalid(0);
-        app.send(1..4, Written).restart()
-    }),
-    row(FailedSendDropped, producer, |app| {
-        app.accept(None).send(0..4, Rejected(NotEnoughReplicas)).wait(9_000);
-        app.fault(Terminate).exit().restart()
-    }),
-    row(CommitBeforeProcessing, copier, |app| {
-        app.library("librdkafka");
-        app.fault(Action::CommittedTransactions).fetch(0..4).fault(Terminate).commit(5).exit()
-    }),
-    row(DroppedWithBadRecord, copier, |app| {
-        app.fault(MalformedRecord).extra(ExtraKind::Bad).fetch(0..3).handle(3..4)
-    }),
-];
-
-pub const DUPLICATES: &[Row] = &[
-    row(NoCommitAtShutdown, copier, |app| app.copy_all().fault(Terminate).exit().take_over()),
-    row(SlowShutdown, copier, |app| {
-        app.copy_all().fault(Terminate).event(EventKind::ShutdownTimedOut).exit().take_over()
-    }),
-    row(NoCommitAtShutdown, copier, |app| {
-        app.fault(Action::BrokerRestart).copy_all().next_round().fault(Terminate).exit().take_over()
-    }),
-    // No commit may have been possible.
-    row(Reprocessing, copier, |app| {
-        app.copy_all().fault(Outage).fault(Terminate).exit().take_over()
-    }),
-    row(NoCommitAtRevocation, copier, |app| app.copy_all().fault(Join).take_over()),
-    row(Reprocessing, copier, |app| {
-        let refusal = EventKind::Error(Api::OffsetCommit, RebalanceInProgress);
-        app.copy_all().fault(Join).event(refusal).take_over()
-    }),
-    row(CommitMovedBackward, copier, |app| app.handle(0..4).commit(0).fault(Kill).take_over()),
-    row(CommitNotUsed, copier, |app| app.handle(0..4).fault(Join).take_over()),
-    row(ResetAfterExpiry, copier, |app| app.handle(0..4).fault(Action::ExpireOffsets).take_over()),
-    row(CommitOffByOne, last_offset_committer, |app| {
-        app.copy_all().commit(3).fault(Kill).start("app#2").handle(3..4)
-    }),
-    row(Reprocessing, copier, |app| {
-        app.copy_all().commit(3).fault(Kill).start("app#2").handle(3..4)
-    }),
-    row(PollIntervalExceeded, copier, |app| {
-        app.fault(Backlog).copy_all().leave_after(300_000).handle(0..4)
-    }),
-    row(Unknown, copier, |app| app.fault(Backlog).copy_all().leave_after(9_000).handle(0..4)),
-    // The first instance only fetched ahead.
-    row(RetryWithoutIdempotence, copier, |app| {
-        app.fetch(0..4).fault(Terminate).exit().start("app#2");
-        app.fetch(0..4).send(0..4, Unacknowledged).send(0..4, Written)
-    }),
-    row(AbortedInputProcessed, copier, |app| app.extra(ExtraKind::Aborted(2)).copy_all()),
-    row(InputNotDeduplicated, copier, |app| {
-        app.extra(ExtraKind::Repeated(1)).copy_all().send(1..2, Written)
-    }),
-];
-
-pub const REORDERINGS: &[Row] = &[row(KeyInSeveralPartitions, copier, Builder::split_key)];
-
-pub const HANGS: &[Row] = &[
-    row(StopAtGap, copier, |app| app.hang_with_rewinds(3)),
-    row(Hang, copier, |app| app.hang_with_rewinds(0)),
-    row(StopAtGap, copier, |app| {
-        app.fault(Action::CommittedTransactions).gap().handle(0..2).hang()
-    }),
-    row(Hang, copier, |app| app.fault(Action::CommittedTransactions).handle(0..2).hang()),
-    row(Hang, copier, |app| app.fault(Backlog).gap().handle(0..2).hang()),
-    row(BlockedByBadRecord, copier, |app| {
-        app.fault(MalformedRecord).extra(ExtraKind::Bad).handle(0..2).hang()
-    }),
-    row(Hang, copier, |app| app.fault(Outage).extra(ExtraKind::Bad).handle(0..2).hang()),
-    row(NewPartitionUnread, copier, |app| {
-        let partition = app.input_partition();
-        let at = app.history.active;
-        app.history.added_partitions.insert(partition, at);
-        app.hang()
-    }),
-];
-
 #[test]
 fn skipping_a_cause_also_skips_its_special_cases() {
-    let found = diagnosis(&DUPLICATES[0], Violation::Claim(Kind::Duplicated));
+    let deploy =
+        row(NoCommitAtShutdown, copier, |app| app.copy_all().fault(Terminate).exit().take_over());
+    let found = diagnosis(&deploy, Violation::Claim(Kind::Duplicated));
     assert!(found.is_skipped_by(&[Reprocessing]) && found.is_skipped_by(&[NoCommitAtShutdown]));
     assert!(!found.is_skipped_by(&[Zombie]));
 }

@@ -5,12 +5,12 @@ use seedlog::message::Api;
 use super::calls::caller;
 use crate::baseline::Baseline;
 use crate::call::Call;
-use crate::diagnosis::{Cause, Diagnosis, diagnose_invariant};
+use crate::diagnosis::{Cause, Diagnosis, diagnose_extra_success, diagnose_invariant};
 use crate::event::EventKind;
 use crate::fault::Action::{self, *};
 use crate::fault::{Class, Fault, InvalidFault, Target};
 use crate::fixtures::*;
-use crate::history::BadRows;
+use crate::history::{BadRows, Slot};
 use crate::invariant::{Condition, Invariant, Mentions};
 use crate::plan::{Case, Plan, Scope};
 
@@ -106,19 +106,17 @@ fn a_lag_needs_a_topic_and_a_race_a_call() {
 }
 
 /// Explains an invariant that fails after two handlers have read, and then written in turn.
-fn diagnose_race(read: fn(&mut Call), writes: [fn(&mut Call); 2]) -> Diagnosis {
+pub fn diagnose_race(read: fn(&mut Call), writes: [fn(&mut Call); 2]) -> Diagnosis {
     let mut app = Builder::new();
     app.inputs(2).call("SELECT accounts", 0..1, read);
     app.start("app#2").call("SELECT accounts", 1..2, read).call("UPDATE accounts", 1..2, writes[0]);
     app.by("app#1").call("UPDATE accounts", 0..1, writes[1]);
-    let mentions = Mentions { tables: ["accounts".into()].into(), ..Mentions::default() };
-    let invariants = vec![Invariant {
-        name: "rule".into(),
-        condition: Condition::Never,
-        mentions,
-        is_embedded: false,
-    }];
-    let rows = BadRows {
+    diagnose_accounts(&app, &wrong_accounts(&app))
+}
+
+/// Returns rows of the first two inputs that violate an invariant now.
+pub fn wrong_accounts(app: &Builder) -> BadRows {
+    BadRows {
         invariant: 0,
         at: app.history.active,
         rows: Vec::new(),
@@ -126,15 +124,25 @@ fn diagnose_race(read: fn(&mut Call), writes: [fn(&mut Call); 2]) -> Diagnosis {
         inputs: vec![0, 1],
         values: Vec::new(),
         repaired_at: None,
-    };
+    }
+}
+
+pub fn diagnose_accounts(app: &Builder, rows: &BadRows) -> Diagnosis {
+    let mentions = Mentions { tables: ["accounts".into()].into(), ..Mentions::default() };
+    let invariants = vec![Invariant {
+        name: "rule".into(),
+        condition: Condition::Never,
+        mentions,
+        is_embedded: false,
+    }];
     diagnose_invariant(
         &crate::scope::Scope { invariants, ..Default::default() },
         &app.history,
-        &rows,
+        rows,
     )
 }
 
-fn same_row(call: &mut Call) {
+pub fn same_row(call: &mut Call) {
     call.keys = vec![1];
 }
 
@@ -170,4 +178,48 @@ fn reads_with_a_lock_or_of_other_rows_are_no_race() {
     };
     assert_eq!(diagnose_race(locking, [same_row; 2]).cause, Cause::Unknown);
     assert_eq!(diagnose_race(|call| call.keys = vec![9], [same_row; 2]).cause, Cause::Unknown);
+}
+
+pub fn two_copies() -> Builder {
+    let mut app = Builder::new();
+    app.inputs(2).history.steps.slots =
+        vec![Slot { entity: 0..2, copies: 0..2, ..Slot::default() }; 2];
+    app
+}
+
+#[test]
+fn an_extra_success_has_a_cause_only_if_the_copies_have_interleaved() {
+    let cause = |app: &Builder| {
+        diagnose_extra_success(&Default::default(), &app.history, 0, String::new())
+            .map(|found| found.cause)
+    };
+    let interleaved = |last: fn(&mut Call)| {
+        let mut app = two_copies();
+        app.call("SELECT accounts", 0..1, same_row).start("app#2").call(
+            "SELECT accounts",
+            1..2,
+            same_row,
+        );
+        cause(app.call("UPDATE accounts", 1..2, same_row).by("app#1").call(
+            "UPDATE accounts",
+            0..1,
+            last,
+        ))
+    };
+    assert_eq!(interleaved(same_row), Some(Cause::CheckThenAct));
+    let refused: fn(&mut Call) = |call| {
+        same_row(call);
+        call.rows = Some(0);
+    };
+    assert_eq!(interleaved(refused), Some(Cause::CheckThenAct));
+    for last in [same_row, refused] {
+        let mut app = two_copies();
+        app.call("SELECT accounts", 0..1, same_row)
+            .call("UPDATE accounts", 0..1, same_row)
+            .start("app#2");
+        assert_eq!(
+            cause(app.call("SELECT accounts", 1..2, same_row).call("UPDATE accounts", 1..2, last)),
+            None
+        );
+    }
 }

@@ -1,10 +1,11 @@
 //! The identifiers of all kinds in one form.
 
 use clap::ValueEnum;
+use seedlog_sim_judge::diagnosis::{self, Cause, Definition};
 use seedlog_sim_judge::undecided;
 use serde::Serialize;
 
-use super::{causes, faults, roles};
+use super::{faults, roles};
 use crate::command::check::rules::RULES;
 use crate::command::held::INCONCLUSIVE_RUN;
 
@@ -76,7 +77,7 @@ pub struct Entry {
 pub fn sections() -> Vec<Section> {
     let mut all = Vec::from_iter(undecided::SECTIONS.iter().map(reasons));
     all.push(simulated_runs());
-    all.extend(causes::sections());
+    all.extend(causes());
     all.extend(faults::sections());
     all.push(check_rules());
     all.extend(roles::sections());
@@ -117,6 +118,75 @@ fn simulated_runs() -> Section {
         entries: vec![entry],
     }
 }
+
+const OF_CLUSTERS: &str = "The reports of `sim run`, `sim serve` and `sim check` have causes of \
+    this group. Their fixes depend on your settings, so read the report, or run `sim explain` on \
+    the scenario.";
+
+fn causes() -> Vec<Section> {
+    let mut all = Vec::from_iter(diagnosis::SECTIONS.iter().map(|group| Section {
+        kind: Kind::Cause,
+        title: group.title,
+        introduction: group.introduction,
+        entries: group.causes.iter().map(cause_of_test).collect(),
+    }));
+    all.push(Section {
+        kind: Kind::Cause,
+        title: "Simulated and served clusters",
+        introduction: OF_CLUSTERS,
+        entries: Cause::OF_CLUSTERS
+            .iter()
+            .map(|cause| cause_entry(*cause, cause.text(), cause.general_fix()))
+            .collect(),
+    });
+    all
+}
+
+fn cause_of_test(definition: &Definition) -> Entry {
+    let Definition { cause, text, fix, seen, .. } = *definition;
+    Entry { details: format!("What the test saw: {seen}"), ..cause_entry(cause, text, fix) }
+}
+
+fn cause_entry(cause: Cause, text: &str, fix: &str) -> Entry {
+    let summary = FULL_SUMMARIES.iter().find(|summary| summary.cause == cause);
+    Entry {
+        id: cause.id(),
+        summary: summary.map_or_else(|| sentence(text), |summary| summary.text.into()),
+        details: String::new(),
+        advice: sentence(fix),
+    }
+}
+
+struct Summary {
+    cause: Cause,
+    text: &'static str,
+}
+
+/// The causes whose text makes sense only as a part of a report.
+const FULL_SUMMARIES: &[Summary] = &[
+    Summary { cause: Cause::Unknown, text: "The traffic matches no known pattern." },
+    Summary {
+        cause: Cause::Acks1,
+        text: "With acks=1, the leader acknowledged records before any follower had them.",
+    },
+    Summary {
+        cause: Cause::UncleanElection,
+        text: "An unclean election chose a replica that lacked acknowledged records.",
+    },
+    Summary { cause: Cause::CopiesLost, text: "Every replica that had the records lost its copy." },
+    Summary {
+        cause: Cause::Deleted,
+        text: "Records were deleted before the consumer reached them.",
+    },
+    Summary {
+        cause: Cause::CommitPastFetch,
+        text: "The consumer committed past records that it had not fetched.",
+    },
+    Summary {
+        cause: Cause::OffsetReset,
+        text: "The consumer had no committed offset, and began after the records.",
+    },
+];
 
 fn check_rules() -> Section {
     let entries = RULES.iter().map(|rule| Entry {

@@ -1,6 +1,5 @@
 //! `sim describe`: explains the identifiers in reports. The reference pages have the same texts.
 
-mod causes;
 mod entry;
 mod faults;
 #[cfg(test)]
