@@ -3,6 +3,9 @@
 //! A run without faults writes the user's inputs, and then some of them again with new tokens. The
 //! later passes show whether the first left outputs in a buffer, and whether inputs can be
 //! repeated.
+//!
+//! Nothing competes in these runs, because a race must not become what is normal. Each process has
+//! one instance if it can work alone, and the copies of a step are sent one after another.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,6 +18,7 @@ use crate::inventory::Inventory;
 use crate::model::{Model, Role, TopicRole};
 use crate::outcome::Competition;
 use crate::scope::Scope;
+use crate::serial::SerialOutcomes;
 
 /// A commit that comes later than this after its fetch may come from a timer.
 const TIMER_DELAY: Duration = Duration::from_millis(500);
@@ -162,6 +166,9 @@ pub struct Baseline {
     pub timing: Timing,
     pub content: Content,
     pub model: Model,
+    pub serial: SerialOutcomes,
+    /// The number of instances of each process in the other trials.
+    pub instances: BTreeMap<String, usize>,
 }
 
 /// Why two runs without faults do not show what is normal.
@@ -290,11 +297,13 @@ impl Baseline {
         let groups: [BTreeSet<Name>; 2] =
             runs.map(|run| run.offsets.keys().map(|reader| reader.group.clone()).collect());
         let mut history = runs[1].clone();
-        history.evaluations.seen.extend(&runs[0].evaluations.seen);
+        history.evaluations.absorb(&runs[0].evaluations);
         history.registry_requests = runs[0].registry_requests.min(runs[1].registry_requests);
         Ok(Baseline {
             content: Content::new(runs, count, &judged, &model),
             model,
+            serial: SerialOutcomes::default(),
+            instances: BTreeMap::new(),
             history,
             judged,
             steps,
@@ -319,6 +328,24 @@ impl Baseline {
     /// Returns the outputs that an input has without faults, in all destinations.
     pub fn expected(&self, input: usize) -> &BTreeMap<Destination, Outputs> {
         &self.expected[input % self.count()]
+    }
+
+    /// Returns the number of instances with which a process begins a trial with faults.
+    pub fn instance_count(&self, process: &str) -> usize {
+        self.instances.get(process).copied().unwrap_or_else(|| self.history.instance_count(process))
+    }
+
+    /// Returns whether the other trials have instances or copies that compete, unlike these runs.
+    pub fn lacks_competition(&self) -> bool {
+        let mut instances = self.instances.iter();
+        self.history.steps.have_copies()
+            || instances
+                .any(|(process, count)| *count > self.history.instance_count(process).max(1))
+    }
+
+    /// Returns the copies of the entity of an input that were refused after a conflict.
+    pub fn refused_copies(&self, history: &History, input: usize) -> Vec<usize> {
+        self.serial.refused_copies(&self.history, history, input)
     }
 
     pub fn role(&self, table: &str) -> Option<Role> {

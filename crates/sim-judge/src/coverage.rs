@@ -10,18 +10,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::baseline::Baseline;
 use crate::call::TableName;
-use crate::claim::{Claim, Kind};
+use crate::claim::Kind;
 use crate::diagnosis::Cause;
 use crate::fault::{Action, Class, Fault, Target};
 use crate::history::{Destination, Evaluations, EventKind, History, RequestKind, StepResult};
 use crate::inventory::Inventory;
 use crate::model::is_for_dead_letters;
 use crate::plan::{Case, Plan, Position, Recovery};
+use crate::review::Review;
+pub use crate::review::round_at;
 use crate::trial::{End, Finished, Job, Miss, Round, State};
 use crate::undecided::{ReasonId, UndecidedReason};
-use crate::verdict::{
-    Delivery, Judgment, Problem, Reason, Violation, bad_rows, diversions, extra_tables,
-};
+use crate::verdict::{Delivery, Judgment, Problem, Reason, Violation, diversions, extra_tables};
 
 /// How often a case is tried until it has its effect.
 const ESSENTIAL_ATTEMPTS: u32 = 3;
@@ -188,6 +188,15 @@ pub struct TrialDoubt {
 }
 
 impl TrialDoubt {
+    fn of_extra_success(review: &Review<'_>) -> Option<TrialDoubt> {
+        let trial = review.trial;
+        review.extra_successes.iter().find_map(|extra| {
+            let reason = extra.doubt(&trial.history)?;
+            let round = round_at(&trial.rounds, trial.history.inputs[extra.input].written);
+            Some(TrialDoubt { reason, example: Example { trial: trial.clone(), round } })
+        })
+    }
+
     /// Returns the first unknown write, with the round by whose end it was known.
     fn of_unknown_write(baseline: &Baseline, trial: &Finished) -> Option<TrialDoubt> {
         (0..trial.rounds.len()).find_map(|round| {
@@ -229,6 +238,8 @@ pub struct Coverage {
     pub omitted: Vec<String>,
     pub extent: Extent,
     pub trials: u64,
+    /// The rounds whose faults had their effect, and whose inputs were all judged.
+    pub(crate) covered_rounds: u64,
     pub stalled_trials: u64,
     pub stalled: Option<Example>,
     /// The latest round in which an essential fault had no effect.
@@ -251,6 +262,8 @@ pub struct Coverage {
     pub evaluations: Evaluations,
     /// The first trial in which an invariant or a step had no result.
     pub unfinished_rule: Option<TrialDoubt>,
+    /// The first trial in which too many copies succeeded.
+    pub extra_success: Option<TrialDoubt>,
     pub inputs: u64,
     pub not_judged: BTreeMap<Reason, u64>,
     /// The processes that have resumed at an offset that they did not look up.
@@ -259,38 +272,17 @@ pub struct Coverage {
     requests: BTreeSet<RequestKind>,
 }
 
-/// Returns the index of the round in which something happened.
-pub fn round_at(rounds: &[Round], at: Instant) -> usize {
-    rounds.iter().rposition(|round| round.started_at <= at).unwrap_or(0)
-}
-
-/// Returns the round whose faults most likely caused a violation.
-pub fn round_of(trial: &Finished, judgment: &Judgment, violation: Violation) -> usize {
-    // A crash can also destroy the outputs of the rounds that had passed before it.
-    let mut last_faults = trial.rounds.last().into_iter().flat_map(|round| &round.fired);
-    if last_faults.any(|fault| fault.action == Action::DatabaseCrash) {
-        return trial.rounds.len() - 1;
-    }
-    let at = match violation {
-        Violation::Claim(Kind::Duplicated) if judgment.has_aborted_output => {
-            let all = judgment.of(Kind::Duplicated);
-            let aborted = all.filter(|problem| trial.history.is_aborted(problem.input));
-            aborted.map(|problem| problem.at).min()
-        }
-        Violation::Claim(Kind::Duplicated) if let Some(input) = judgment.forbidden.first() => {
-            Some(trial.history.inputs[*input].written)
-        }
-        Violation::Claim(kind) => judgment.of(kind).map(|problem| problem.at).min(),
-        Violation::Check => None,
-        Violation::Copies => None,
-        Violation::Invariant(_) => bad_rows(&trial.history, trial.settled).map(|rows| rows.at),
-    };
-    round_at(&trial.rounds, at.unwrap_or(Instant::FAR))
-}
-
 /// Returns whether an input may still turn out to be lost, so that its round has not passed.
 fn is_undecided(delivery: &Delivery) -> bool {
     delivery.is_open() || *delivery == Delivery::NotJudged(Reason::Buffered)
+}
+
+fn unfinished_status(trial: &Finished) -> Status {
+    match &trial.end {
+        End::Aborted(_) => Status::Waiting,
+        End::Stalled(reason) => Status::Stalled(reason.to_string()),
+        End::Settled => Status::Stalled("some of its inputs could not be judged".into()),
+    }
 }
 
 fn last_place(baseline: &Baseline, history: &History, input: usize) -> Option<Destination> {
@@ -414,19 +406,19 @@ impl Coverage {
         Some(Job { id, case: self.entries[id].case.clone() })
     }
 
-    /// Counts a finished trial. The round in which it violated a claim gets the status `Violated`.
-    pub fn add(
-        &mut self,
-        baseline: &Baseline,
-        claims: &[Claim],
-        trial: &Finished,
-        judgment: &Judgment,
-    ) {
+    /// Counts a finished trial. `tolerated` is the cause of its violations, if the user has
+    /// accepted or skipped all of them.
+    pub fn add(&mut self, review: &Review<'_>, tolerated: Option<Cause>) {
+        let Review { baseline, trial, ref judgment, .. } = *review;
+        let violations = review.violations();
+        if self.extra_success.is_none() {
+            self.extra_success = TrialDoubt::of_extra_success(review);
+        }
         self.count(trial, judgment);
         self.add_evaluations(baseline, trial, judgment);
         let has_unexplained_check = trial.end == End::Settled
             && trial.history.check_failure().is_some()
-            && judgment.violations(claims).is_empty();
+            && violations.is_empty();
         if (judgment.is_check_unknown || has_unexplained_check) && self.failed_check.is_none() {
             let round = trial.rounds.len().saturating_sub(1);
             self.failed_check = Some(Example { trial: trial.clone(), round });
@@ -447,15 +439,49 @@ impl Coverage {
             self.diverted_to
                 .extend(topics.chain(tables.map(|table| TableName::parse(table).to_string())));
         }
-        let violations = judgment.violations(claims).into_iter();
-        let violating_round =
-            violations.map(|violation| round_of(trial, judgment, violation)).min();
+        self.add_rounds(review, tolerated);
+        let consumed = judgment
+            .results
+            .iter()
+            .position(|delivery| *delivery == Delivery::NotJudged(Reason::Consumed));
+        if let (Some(input), None) = (consumed, &self.dead_end)
+            && let Some(destination) = last_place(baseline, &trial.history, input)
+        {
+            let round = round_at(&trial.rounds, trial.history.inputs[input].written);
+            let example = Example { trial: trial.clone(), round };
+            self.dead_end = Some(DeadEnd { destination, example });
+        }
+        self.adapt_plan(baseline, trial);
+        self.add_recoveries(baseline, trial);
+    }
+
+    /// Returns the result of the round in which a trial has violated a claim.
+    fn status_of_violation(review: &Review<'_>, round: &Round, tolerated: Option<Cause>) -> Status {
+        let Some(cause) = tolerated else { return Status::Violated };
+        // An accepted broadcast has duplicates in every round, even in one that has tested nothing.
+        let has_only_duplicates = review.violations() == [Violation::Claim(Kind::Duplicated)];
+        match round.miss {
+            _ if has_only_duplicates && !round.is_complete => unfinished_status(review.trial),
+            Some(miss) if has_only_duplicates => Status::Missed(miss),
+            Some(_) | None => Status::Skipped(cause),
+        }
+    }
+
+    fn add_rounds(&mut self, review: &Review<'_>, tolerated: Option<Cause>) {
+        let Review { trial, ref judgment, .. } = *review;
+        let violations = review.violations().into_iter();
+        let violating_round = violations.map(|violation| review.round_of(violation)).min();
         for (index, round) in trial.rounds.iter().enumerate() {
             let status = match violating_round {
-                Some(violating_round) if index == violating_round => Status::Violated,
+                Some(violating_round) if index == violating_round => {
+                    Coverage::status_of_violation(review, round, tolerated)
+                }
                 Some(violating_round) if index > violating_round => Status::Waiting,
                 Some(_) | None => self.status_of(trial, judgment, index),
             };
+            // A fixed application has no early commit that the kill of a replay could meet.
+            self.covered_rounds +=
+                u64::from(status.is_covered() || status == Status::Missed(Miss::NoEarlyCommit));
             let example = || Example { trial: trial.clone(), round: index };
             if let Status::Stalled(_) = status {
                 self.stalled_trials += 1;
@@ -469,7 +495,7 @@ impl Coverage {
                 self.missed = Some(example());
             } else if round.was_restarted
                 && status.is_covered()
-                && (status != Status::Violated || judgment.count(Kind::Stuck) == 0)
+                && (Some(index) != violating_round || judgment.count(Kind::Stuck) == 0)
             {
                 self.restarts += 1;
                 self.restarted.get_or_insert_with(example);
@@ -486,26 +512,13 @@ impl Coverage {
                 entry.status = status;
             }
         }
-        let consumed = judgment
-            .results
-            .iter()
-            .position(|delivery| *delivery == Delivery::NotJudged(Reason::Consumed));
-        if let (Some(input), None) = (consumed, &self.dead_end)
-            && let Some(destination) = last_place(baseline, &trial.history, input)
-        {
-            let round = round_at(&trial.rounds, trial.history.inputs[input].written);
-            let example = Example { trial: trial.clone(), round };
-            self.dead_end = Some(DeadEnd { destination, example });
-        }
-        self.adapt_plan(baseline, trial);
-        self.add_recoveries(baseline, trial);
     }
 
     fn add_evaluations(&mut self, baseline: &Baseline, trial: &Finished, judgment: &Judgment) {
         let history = &trial.history;
         self.evaluations.commits += history.evaluations.commits;
         self.evaluations.checked_commits += history.evaluations.checked_commits;
-        self.evaluations.seen.extend(&history.evaluations.seen);
+        self.evaluations.absorb(&history.evaluations);
         let is_open =
             judgment.violated_invariant.is_none() && !matches!(trial.end, End::Aborted(_));
         let open = history.rest_failure().filter(|_| is_open).and_then(|rows| {
@@ -578,11 +591,7 @@ impl Coverage {
             || has_open_input
             || judgment.results[round.inputs.clone()].iter().any(is_undecided)
         {
-            return match &trial.end {
-                End::Aborted(_) => Status::Waiting,
-                End::Stalled(reason) => Status::Stalled(reason.to_string()),
-                End::Settled => Status::Stalled("some of its inputs could not be judged".into()),
-            };
+            return unfinished_status(trial);
         }
         let mut allowed = self.count_allowed_problems(trial, judgment, index);
         if results.clone().any(|delivery| *delivery == Delivery::NotJudged(Reason::Consumed)) {

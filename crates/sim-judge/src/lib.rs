@@ -7,16 +7,18 @@
 //!   identify the inputs in any output, and [`fields`] splits an output into comparable values.
 //! - **The expectation.** Two runs without faults give the [`baseline`], whose [`model`] gives
 //!   each topic, table and field a role by one of the [`rules`]. [`text`] splits their names.
-//!   [`fault_free`] finds the violations in those runs themselves.
+//!   [`fault_free`] finds the violations in those runs themselves. Their copies are `serial`, and
+//!   competing ones must not have an [`extra_success`].
 //! - **The user's rules.** Each [`invariant`] is a query, and an input may have another right
 //!   [`outcome`]. [`overwrites`] finds the rows that later inputs replace. [`untested`] and
 //!   [`unsatisfied`] find the rules and the steps that have tested nothing.
 //! - **The search.** The baseline determines each [`fault`] of the [`plan`], and the [`pace`] of
 //!   the inputs. [`coverage`] keeps the result of each fault.
 //! - **The result.** [`verdict`] classifies each input, [`content`] compares the fields of outputs,
-//!   and [`diagnosis`] explains the violation of a [`claim`].
+//!   and [`diagnosis`] explains the violation of a [`claim`]. A [`review`] has all that for a trial.
 //! - **The limits.** [`inventory`] accounts for every write, and [`blind_spots`] for every claim.
 //!   Both make a test [`undecided`] if the verdict could miss a violation.
+//! - **The [`conclusion`].** It alone can construct a pass.
 //!
 //! This crate is internal and has no stable API. Use the `sim` command.
 
@@ -25,11 +27,13 @@ pub mod blind_spots;
 pub mod call;
 pub mod claim;
 pub mod clock;
+pub mod conclusion;
 pub mod content;
 pub mod coverage;
 pub mod diagnosis;
 pub mod event;
 pub mod expiry;
+pub mod extra_success;
 pub mod fault;
 pub mod fault_free;
 pub mod fields;
@@ -44,8 +48,10 @@ pub mod outcome;
 pub mod overwrites;
 pub mod pace;
 pub mod plan;
+pub mod review;
 pub mod rules;
 pub mod scope;
+mod serial;
 mod survey;
 #[cfg(test)]
 mod tests;

@@ -41,6 +41,8 @@ pub enum Method {
     Copies(Option<String>),
     /// It belongs to an outcome that `one-of` accepts.
     Alternative,
+    /// It gets only the copies that are refused after a conflict.
+    Refusals,
     /// It gets inputs only after a fault.
     Diversion,
     /// After a fault, it also got writes without an input, which no claim forbids.
@@ -148,6 +150,9 @@ impl Status {
             }
             Status::Judged(Method::Copies(None)) => "by tokens, in any order of competing copies",
             Status::Judged(Method::Alternative) => "as a part of an outcome that one-of accepts",
+            Status::Judged(Method::Refusals) => {
+                "as a place for copies that are refused after a conflict"
+            }
             Status::Exempt(Exemption::Prepared) => "as data that only the steps write",
             Status::Judged(Method::ForeignKey) => "by the foreign keys of judged rows",
             Status::Judged(Method::Sink) => "by tokens, as the sink",

@@ -59,7 +59,7 @@ impl Planner<'_> {
         let deploy = match rolling {
             Some(rolling) => vec![rolling],
             None => {
-                let count = self.baseline.history.instance_count(process).max(1);
+                let count = self.baseline.instance_count(process).max(1);
                 vec![middle(with_grace(Fault::without_request(Terminate, process))); count]
             }
         };

@@ -171,7 +171,7 @@ impl Planner<'_> {
         let shares_work =
             history.is_member(process) || (is_server && !history.is_consumer(process));
         (shares_work
-            && history.instance_count(process) == 1
+            && self.baseline.instance_count(process) == 1
             && self.actions.contains(&Action::Join))
         .then(|| Fault::without_request(Action::Join, process))
     }

@@ -19,6 +19,7 @@ use crate::instance::Instance;
 use crate::inventory::{Exemption, Gap, Inventory, Method, Status};
 use crate::model::{self, Diversion, TopicRole};
 use crate::scope::{Scope, Subject, matches_pattern};
+use crate::serial::SerialOutcomes;
 use crate::verdict::{diversions, is_dead_letter, is_sampled, missing};
 
 /// When an instance made a write.
@@ -70,6 +71,8 @@ impl Baseline {
         let mut baseline = Baseline::compare(runs.each_ref(), count, scope)?;
         baseline.content.ignored.clone_from(&baseline.scope.ignored.fields);
         baseline.content.add_fields_to(&mut baseline.model);
+        let Baseline { scope, model, content, .. } = &baseline;
+        baseline.serial = SerialOutcomes::new(runs.each_ref(), count, scope, model, content);
         baseline.inventory = Inventory::of_baseline(&baseline);
         Ok(baseline)
     }
@@ -209,6 +212,8 @@ impl<'a> Survey<'a> {
         };
         if self.is_for_other_outcome(destination) {
             Status::Judged(Method::Alternative)
+        } else if self.is_for_refusals(destination) {
+            Status::Judged(Method::Refusals)
         } else if 2 * (0..history.inputs.len()).filter(is_normal).count() > history.inputs.len() {
             Status::Unknown(Gap::Late)
         } else if let Destination::Route(_) = destination {

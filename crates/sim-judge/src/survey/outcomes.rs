@@ -58,6 +58,14 @@ impl Survey<'_> {
             || (!self.scope.one_of.is_empty() && reached.all(|input| self.has_other_outcome(input)))
     }
 
+    pub(super) fn is_for_refusals(&self, destination: &Destination) -> bool {
+        let Survey { baseline, history, .. } = *self;
+        let mut reached = (0..self.settled)
+            .filter(|input| !history.inputs[*input].arrivals(destination).is_empty());
+        history.steps.have_copies()
+            && reached.all(|input| baseline.refused_copies(history, input).contains(&input))
+    }
+
     /// Returns whether copies of a step have different outputs without faults.
     fn do_copies_differ(&self, destination: &Destination) -> bool {
         let normal = &self.baseline.history;
@@ -86,7 +94,7 @@ impl Survey<'_> {
     }
 
     /// Returns whether the copies of a step have the usual statuses in other proportions, as when
-    /// both withdrawals are paid. No order of the copies explains that.
+    /// both withdrawals are declined. `extra_success` also judges too many successes.
     fn has_other_decisions(&self, destination: &Destination) -> bool {
         let Survey { baseline, history, .. } = *self;
         let normal = &baseline.history;

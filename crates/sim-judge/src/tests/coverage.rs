@@ -6,12 +6,13 @@ use crate::coverage::{Coverage, Status};
 use crate::fixtures::Sent::Written;
 use crate::fixtures::*;
 use crate::plan::Plan;
+use crate::review::Review;
 use crate::trial::{Job, State};
 
 /// Counts a trial with one round.
 fn add(coverage: &mut Coverage, job: Job, builder: &Builder) {
     let trial = builder.finish(job);
-    coverage.add(&copier(), &[], &trial, &builder.judge(&copier()));
+    coverage.add(&Review::new(&copier(), &trial), None);
 }
 
 fn correct() -> Builder {

@@ -22,6 +22,9 @@ pub struct Expectation<'a> {
 impl<'a> Expectation<'a> {
     pub fn of(baseline: &'a Baseline, history: &History, input: usize) -> Expectation<'a> {
         let same_place = input % baseline.count();
+        if let Some(outputs) = after_refusal(baseline, history, input) {
+            return Expectation { outputs: Cow::Owned(outputs), normal: None, same_place };
+        }
         let base = match matching_copy(baseline, history, input)
             .or_else(|| swapped_copy(baseline, history, input))
         {
@@ -57,6 +60,33 @@ fn is_of_entity(normal: &History, input: usize, destination: &Destination) -> bo
     normal.is_shared_by_steps(normal.entity_of(input).start, destination)
 }
 
+/// Returns the outputs that are due if a copy of the entity was refused after a conflict.
+fn after_refusal(
+    baseline: &Baseline,
+    history: &History,
+    input: usize,
+) -> Option<BTreeMap<Destination, Outputs>> {
+    let refused = baseline.refused_copies(history, input);
+    refused.first()?;
+    let Baseline { history: normal, serial, .. } = baseline;
+    let base = input % baseline.count();
+    let own = &serial.effects_of(history, [input])[0];
+    let most_similar = normal.copies_of(base).min_by_key(|copy| {
+        serial.effects_of(normal, [*copy])[0].symmetric_difference(own).count()
+    })?;
+    let mut outputs = baseline.expected(most_similar).clone();
+    if refused.contains(&input) {
+        let usual = std::mem::replace(&mut outputs, outputs_of(&history.inputs[input]));
+        for (destination, due) in &mut outputs {
+            let count = usual.get(destination).map_or(1, |usual| usual.count);
+            *due = Outputs { count: count.min(due.count), distinct: 1 };
+        }
+    }
+    // These depend on how many copies have succeeded.
+    outputs.retain(|destination, _| !is_of_entity(normal, base, destination));
+    Some(outputs)
+}
+
 /// Returns the copy without faults whose place an input has taken.
 fn matching_copy(baseline: &Baseline, history: &History, input: usize) -> Option<usize> {
     let shares = baseline.model.competition.shares(input);
@@ -64,11 +94,9 @@ fn matching_copy(baseline: &Baseline, history: &History, input: usize) -> Option
     let found = outputs_of(&history.inputs[input]);
     let has_failure =
         history.inputs[history.copies_of(input)].iter().any(|copy| copy.failure().is_some());
-    let is_complete = shares.clone().all(|(destination, share)| {
-        let is_guarded = baseline.scope.guard_of(destination).is_some();
-        copies_with(history, input, destination)
-            >= if is_guarded { 1.min(*share.start()) } else { *share.start() }
-    });
+    let is_complete = shares
+        .clone()
+        .all(|(destination, share)| copies_with(history, input, destination) >= *share.start());
     let base = input % baseline.count();
     let copies = baseline.history.copies_of(base).filter(|copy| {
         (is_complete || has_failure)

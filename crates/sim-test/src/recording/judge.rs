@@ -7,11 +7,9 @@ use crate::coverage::{Example, Status};
 use crate::diagnosis::Cause;
 use crate::fault_free;
 use crate::report::Outcome;
-use crate::search::{Finding, Reruns, Results, Skipped, Suspect, Undecided, measure, suspects};
-use crate::spec::Accepted;
+use crate::search::{Accounting, Finding, Reruns, Results, Skipped, Suspect, Undecided};
 use crate::trial::{Finished, Miss};
 use crate::undecided::ReasonId;
-use crate::verdict::judge;
 
 /// Changes a trial before it is judged, as the property tests do.
 pub type Edit<'a> = &'a dyn Fn(Option<&Baseline>, &mut Finished);
@@ -86,38 +84,21 @@ impl Judge<'_> {
         Ok(())
     }
 
-    fn accepted(&self) -> &[Accepted] {
-        &self.recording.search.settings.accepted
-    }
-
-    fn is_skipped(&self, suspect: &Suspect) -> bool {
-        suspect.is_skipped_by(&self.skipped)
+    fn accounting<'b>(&'b self, baseline: &'b Baseline) -> Accounting<'b> {
+        let search = &self.recording.search;
+        let accepted = &search.settings.accepted;
+        Accounting { baseline, accepted, skipped: &self.skipped, elapsed: search.time }
     }
 
     fn count_trials(&self, baseline: &Baseline, results: &mut Results) -> Result<(), Problem> {
         let search = &self.recording.search;
-        let claims = &baseline.scope.claims;
         let plan = search.plan.as_deref().unwrap_or_default();
-        results.coverage.entries = plan.to_vec();
+        let mut coverage = std::mem::take(&mut results.coverage);
+        coverage.entries = plan.to_vec();
         for id in &search.counted {
-            let trial = self.trial(*id)?;
-            let judgment = judge(baseline, &trial.history, 0, trial.settled);
-            let measurements = measure(baseline, claims, &trial, &judgment);
-            let found =
-                suspects(baseline, &trial, &judgment, &measurements, search.time, self.accepted());
-            results.add_accepted(&found);
-            results
-                .measurements
-                .extend(trial.rounds.iter().map(|round| round.job.id).zip(measurements));
-            results.coverage.add(baseline, claims, &trial, &judgment);
-            if let Some(suspect) = found.iter().find(|suspect| !self.is_skipped(suspect)) {
-                results.first_failure.get_or_insert_with(|| suspect.describe_unconfirmed());
-            } else if let Some(suspect) = found.first()
-                && let Some(entry) = results.coverage.entries.get_mut(suspect.id())
-            {
-                entry.status = Status::Skipped(suspect.diagnosis.cause);
-            }
+            self.accounting(baseline).judge(&self.trial(*id)?).count(results, &mut coverage);
         }
+        results.coverage = coverage;
         // Only the search knows why it did not try a case again, or dismissed its failure.
         for (entry, recorded) in results.coverage.entries.iter_mut().zip(plan) {
             let is_dismissed = entry.status == Status::Violated
@@ -149,11 +130,7 @@ impl Judge<'_> {
         let mut failures = Vec::new();
         for id in &evidence {
             let trial = self.trial(*id)?;
-            let judgment = judge(baseline, &trial.history, 0, trial.settled);
-            let measurements = measure(baseline, &baseline.scope.claims, &trial, &judgment);
-            let mut found =
-                suspects(baseline, &trial, &judgment, &measurements, found_after, self.accepted())
-                    .into_iter();
+            let mut found = self.accounting(baseline).judge(&trial).suspects.into_iter();
             failures.extend(found.find(|suspect| suspect.diagnosis.violation == violation));
         }
         let reruns = Reruns { reproduced: reruns.reproduced.min(failures.len()), ..reruns };

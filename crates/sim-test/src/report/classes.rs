@@ -14,9 +14,8 @@ use super::{Row, Settings};
 use crate::claim::{Claim, Kind};
 use crate::coverage::Status;
 use crate::fault::Class;
-use crate::search::{Measurement, Results, Undecided};
+use crate::search::{Measurement, Results};
 use crate::trial::Miss;
-use crate::undecided::ReasonId;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -174,21 +173,6 @@ impl ClassTable {
         names
     }
 
-    /// Returns a reason if a class has no covered fault. One to which no fault applies counts only
-    /// if the user has named it, and not just all classes.
-    pub fn untested(&self) -> Option<Undecided> {
-        if let Some(class) = self.names(ClassResult::NotTested).first() {
-            return Some(Undecided::new(ReasonId::BudgetTooShort.with(format!(
-                "no fault of the class {class} was tested; raise --budget, or remove it from \
-                 --faults"
-            ))));
-        }
-        let class = *self.names(ClassResult::NotPlanned).first()?;
-        let reason =
-            format!("no fault of the class {class} applies to this test; remove it from --faults");
-        self.left_out().map(|_| Undecided::new(ReasonId::NoFaultApplies.with(reason)))
-    }
-
     /// Says why each incomplete class is so.
     pub fn incomplete(&self, has_doubts: bool) -> Vec<Row> {
         let mut classes: BTreeMap<String, Vec<&str>> = BTreeMap::new();
@@ -261,22 +245,5 @@ impl ClassTable {
         let mut summaries = Vec::from_iter(&self.summaries);
         summaries.sort_by_key(|summary| summary.class == Class::Races);
         summaries.into_iter().map(Summary::json).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::spec::tests::{spec, test_of};
-
-    #[test]
-    fn a_named_class_needs_a_fault_that_applies() {
-        let results = Results { has_plan: true, ..Results::default() };
-        let mut test = test_of(spec()).unwrap();
-        test.classes = vec![Class::BadRecords];
-        let undecided = ClassTable::new(&Settings::of(&test), &results).untested().unwrap();
-        assert!(undecided.reason.text.contains("bad-records applies"));
-        test.classes = Class::VARIANTS.to_vec();
-        assert!(ClassTable::new(&Settings::of(&test), &results).untested().is_none());
     }
 }

@@ -1,12 +1,13 @@
-//! A verdict that cannot be undecided without the identifier of a reason.
+//! A verdict that cannot hold without a pass from the judge, or be undecided without a reason.
 
 use seedlog_sim_run::run::Verdict;
 
+use crate::conclusion::Pass;
 use crate::undecided::ReasonId;
 
 #[derive(Clone, Copy)]
 pub enum Conclusion {
-    Held,
+    Held(#[expect(dead_code, reason = "it only has to exist")] Pass),
     Violated,
     Undecided(ReasonId),
 }
@@ -14,7 +15,7 @@ pub enum Conclusion {
 impl Conclusion {
     pub const fn verdict(self) -> Verdict {
         match self {
-            Conclusion::Held => Verdict::Held,
+            Conclusion::Held(_) => Verdict::Held,
             Conclusion::Violated => Verdict::Violated,
             Conclusion::Undecided(_) => Verdict::Undecided,
         }
@@ -22,7 +23,7 @@ impl Conclusion {
 
     pub const fn reason(self) -> Option<ReasonId> {
         match self {
-            Conclusion::Held | Conclusion::Violated => None,
+            Conclusion::Held(_) | Conclusion::Violated => None,
             Conclusion::Undecided(id) => Some(id),
         }
     }

@@ -1,9 +1,5 @@
 //! Says how far the invariants of a test file were checked.
 
-pub use seedlog_sim_judge::unsatisfied::{
-    describe_unsatisfied, unknown_topics, unsatisfied_invariants, unsatisfied_names,
-};
-use seedlog_sim_judge::untested::{copies_in_one_partition, mistakes_in, still_missing};
 use serde_json::{Value, json};
 
 use super::Row;
@@ -11,6 +7,7 @@ use crate::baseline::Baseline;
 use crate::history::{BadRows, Destination};
 use crate::invariant::{Condition, Invariant};
 use crate::search::Results;
+use crate::untested::{copies_in_one_partition, mistakes_in, still_missing};
 
 pub fn bad_rows(rows: &BadRows) -> Vec<Row> {
     let more = rows.has_more.then(|| "and more".into());

@@ -30,6 +30,7 @@ use serde_json::{Map, Value, json};
 use crate::claim::Kind;
 use crate::clock::Schedule;
 use crate::code::Place;
+use crate::conclusion::Pass;
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, outline};
 use crate::fault::{Class, Fault, describe_all};
@@ -45,11 +46,7 @@ pub use classes::ClassTable;
 use code::CodeReport;
 use conclusion::{Conclusion, help};
 pub use effects::Effects;
-pub use invariants::{unknown_topics, unsatisfied_invariants};
-pub use rows::{
-    describe_baseline, describe_requests, describe_rounds, undecided_by_coverage,
-    undecided_by_judgment,
-};
+pub use rows::{describe_baseline, describe_requests, describe_rounds};
 pub use settings::Settings;
 pub use shards::{MergedShards, ShardError, ShardResult, merge_shards};
 
@@ -282,18 +279,17 @@ impl Outcome {
         outcome
     }
 
-    fn held(test: &Settings, results: &Results, is_replay: bool) -> Outcome {
-        let Results { coverage, sample, .. } = results;
-        let trials =
-            counted(coverage.trials - coverage.stalled_trials.min(coverage.trials), "trial");
+    fn held(test: &Settings, results: &Results, pass: Pass, is_replay: bool) -> Outcome {
+        let sample = &results.sample;
+        let trials = counted(pass.trials(), "trial");
         let mut summary = format!("{} in {trials}", judged_claims(test, results));
         let accepted = (!results.accepted.is_empty())
             .then(|| counted(number(results.accepted.len()), "accepted finding"));
         if let Some(example) = sample.as_ref().filter(|_| is_replay) {
             summary.extend(accepted.map(|findings| format!(", except for {findings}")));
-            return Outcome::plain(test, Conclusion::Held, summary).with_round(test, example);
+            return Outcome::plain(test, Conclusion::Held(pass), summary).with_round(test, example);
         }
-        let _ = write!(summary, " with {}", shards::describe_share(coverage.share()));
+        let _ = write!(summary, " with {}", shards::describe_share(pass.share()));
         if test.shard.count > 1 {
             let _ = write!(summary, ", in shard {}/{}", test.shard.index + 1, test.shard.count);
         }
@@ -304,7 +300,7 @@ impl Outcome {
         if !exceptions.is_empty() {
             let _ = write!(summary, ", except for {}", exceptions.join(", "));
         }
-        Outcome::plain(test, Conclusion::Held, summary)
+        Outcome::plain(test, Conclusion::Held(pass), summary)
     }
 
     /// Returns the trials that did not decide the verdict, but need debugging.
@@ -355,11 +351,12 @@ impl Outcome {
         is_replay: bool,
         time: Duration,
     ) -> Result<Outcome, SearchError> {
-        results.conclude(test);
+        let pass = results.conclude(test);
         let Results { coverage, findings, undecided, sample, .. } = &results;
-        let (mut outcome, trial) = match (findings.first(), undecided.first()) {
+        let (mut outcome, trial) = match (findings.first(), pass) {
             (Some(finding), _) => (Outcome::of_finding(test, finding), Some(&finding.trial)),
-            (None, Some(first)) => {
+            (None, None) => {
+                let first = undecided.first().expect("the judge gives a pass or a reason");
                 let conclusion = Conclusion::Undecided(first.reason.id);
                 let mut outcome = Outcome::plain(test, conclusion, first.reason.to_string());
                 outcome.rows.extend(first.hints.iter().map(|hint| ("hint", hint.clone())));
@@ -384,9 +381,10 @@ impl Outcome {
                     }
                 }
             }
-            (None, None) => {
-                (Outcome::held(test, &results, is_replay), sample.as_ref().map(|it| &it.trial))
-            }
+            (None, Some(pass)) => (
+                Outcome::held(test, &results, pass, is_replay),
+                sample.as_ref().map(|it| &it.trial),
+            ),
         };
         if let Some(baseline) = results.baseline.as_ref().filter(|_| outcome.may_be_other_outcome())
             && let Some(line) = trial.and_then(|trial| proposed_one_of(baseline, &trial.history))

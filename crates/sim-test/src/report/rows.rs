@@ -11,15 +11,14 @@ use super::{Row, Settings, number};
 use crate::baseline::Baseline;
 use crate::call::TableName;
 use crate::claim::Kind;
-use crate::coverage::{Coverage, DeadEnd, Entry, Example, Share, Status, TrialDoubt, round_at};
-use crate::fault::{Fault, Target, describe_all, main_fault};
+use crate::coverage::{Coverage, Entry, Share, Status};
+use crate::fault::{Target, describe_all};
 use crate::history::{Destination, describe_duration};
 use crate::model::Role;
 use crate::plan::Case;
-use crate::search::{Results, Undecided};
+use crate::search::Results;
 use crate::spec::Test;
 use crate::trial::{End, Finished};
-use crate::undecided::ReasonId;
 use crate::verdict::Reason;
 
 /// The most fields that a row lists.
@@ -113,111 +112,6 @@ pub fn describe_rounds(trial: &Finished, coverage: &Coverage) -> Vec<String> {
         lines.push(format!("{time:>8} round {}: {faults}: {}", index + 1, result.trim_end()));
     }
     lines
-}
-
-/// Returns why a search without a failure shows too little, if it does.
-pub fn undecided_by_coverage(coverage: &Coverage) -> Option<Undecided> {
-    let covered = number(coverage.entries.iter().filter(|it| it.status.is_covered()).count());
-    let essential = coverage.entries.iter().filter(|it| it.case.is_essential);
-    let missing: Vec<&Entry> = essential.filter(|it| !it.status.is_covered()).collect();
-    let is_stalled = |entry: &&Entry| matches!(entry.status, Status::Stalled(_));
-    // With more than a quarter stalled, the covered faults are not representative.
-    if let Some(example) = &coverage.stalled
-        && (coverage.stalled_trials * 3 > covered || missing.iter().any(is_stalled))
-    {
-        let reason = match &example.trial.end {
-            End::Stalled(reason) => reason.clone(),
-            End::Aborted(progress) => ReasonId::OutOfTime.with(progress),
-            End::Settled => ReasonId::InputsNotJudged.with("some inputs could not be judged"),
-        };
-        let stalled = counted(coverage.stalled_trials, "trial");
-        let reason = reason
-            .prefixed(&format!("{stalled} stalled; after {}, ", describe_all(example.faults())));
-        return Some(Undecided { example: Some(example.clone()), ..Undecided::new(reason) });
-    }
-    let reason = match missing
-        .iter()
-        .find(|it| matches!(it.status, Status::Missed(_)))
-        .or(missing.first())
-    {
-        Some(Entry { case, status, .. }) => {
-            let required: Vec<Fault> =
-                case.faults.iter().filter(|fault| !fault.is_optional()).cloned().collect();
-            let faults = if required.is_empty() { &case.faults } else { &required };
-            let advice = if *status == Status::Waiting {
-                "raise --budget, or split the test with --shard".into()
-            } else {
-                let name = main_fault(faults).map_or("", |fault| fault.action.name());
-                format!("to accept that, pass --skip {name}")
-            };
-            let id = if let Status::Missed(miss) = status {
-                miss.id()
-            } else if let Status::Stalled(_) = status {
-                ReasonId::InputsNotJudged
-            } else {
-                ReasonId::BudgetTooShort
-            };
-            id.with(format!(
-                "{} could not be tested, such as \"{}\": {}; {advice}",
-                counted(number(missing.len()), "essential fault"),
-                describe_all(faults),
-                status.detail()
-            ))
-        }
-        None if coverage.entries.is_empty() => ReasonId::NoFaultApplies.with(
-            "no fault applies to this test; choose other classes with --faults, or leave out less \
-             with --skip or --shard",
-        ),
-        None if covered == 0 => {
-            ReasonId::BudgetTooShort.with("no fault was tested in time; raise --budget")
-        }
-        None => return None,
-    };
-    let example =
-        coverage.missed.clone().filter(|_| missing.iter().any(|it| it.status != Status::Waiting));
-    let first = missing.first().filter(|_| example.is_none());
-    let faults = first.map(|entry| entry.case.faults.clone()).unwrap_or_default();
-    Some(Undecided { example, faults, ..Undecided::new(reason) })
-}
-
-/// Returns a reason if a trial had an unknown write, or inputs ended in a topic of unknown purpose.
-pub fn undecided_by_judgment(coverage: &Coverage) -> Option<Undecided> {
-    if let Some(TrialDoubt { reason, example }) =
-        coverage.unfinished_rule.as_ref().or(coverage.unknown_write.as_ref())
-    {
-        let refused_at = example.trial.history.refused_at;
-        let round = refused_at.map_or(example.round, |at| round_at(&example.trial.rounds, at));
-        return Some(Undecided {
-            example: Some(Example { round, ..example.clone() }),
-            faults: example.trial.faults_in(0..=round),
-            ..Undecided::new(reason.clone())
-        });
-    }
-    if let Some(example) = &coverage.failed_check {
-        let reason = ReasonId::CheckFailed.with(format!(
-            "after {}, the check command {}; that proves no violation, because it could not run, \
-             or does not know which inputs have arrived",
-            describe_all(example.faults()),
-            example.trial.history.check_failure().unwrap_or("failed")
-        ));
-        return Some(Undecided { example: Some(example.clone()), ..Undecided::new(reason) });
-    }
-    let DeadEnd { destination, example } = coverage.dead_end.as_ref()?;
-    let Some(topic) = destination.topic() else {
-        let reason = ReasonId::EndedInTable.with(format!(
-            "after {}, inputs went to {destination} instead of their output, although no write \
-             for them had failed; look at how the application treats a redelivery",
-            describe_all(example.faults())
-        ));
-        return Some(Undecided { example: Some(example.clone()), ..Undecided::new(reason) });
-    };
-    let reason = ReasonId::EndedInTopic.with(format!(
-        "after {}, inputs went to {topic}; the application read them from there, and wrote no \
-         output; they are lost unless that is a dead-letter topic, in which case add it to \
-         --output",
-        describe_all(example.faults())
-    ));
-    Some(Undecided { example: Some(example.clone()), ..Undecided::new(reason) })
 }
 
 /// The number of planned faults for one kind of request, and of those that are covered.

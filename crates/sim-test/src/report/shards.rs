@@ -9,11 +9,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::conclusion::{Conclusion, help};
-use super::invariants::{describe_unsatisfied, unsatisfied_names};
 use super::{ClassTable, Settings, judged_claims, number, rows_text};
+use crate::conclusion::Pass;
 use crate::coverage::Share;
 use crate::search::Results;
 use crate::undecided::{ReasonId, UndecidedReason};
+use crate::unsatisfied::{describe_unsatisfied, unsatisfied_names};
 
 /// The most missing shards that a message lists.
 const MAX_LISTED: usize = 8;
@@ -205,9 +206,17 @@ pub fn merge_shards(results: &[ShardResult]) -> Result<MergedShards, ShardError>
     let worst = shards.values().rev().max_by_key(|shard| shard.own_verdict());
     let failure = worst.filter(|shard| shard.own_verdict() != ShardVerdict::Held);
     let doubt = describe_missing(&shards, first.shards).or_else(|| common_doubt(&shards));
-    let conclusion = match failure {
-        Some(shard) => shard.failure(),
-        None => doubt.as_ref().map_or(Conclusion::Held, |doubt| Conclusion::Undecided(doubt.id)),
+    let passed = shards.values().filter(|shard| shard.own_verdict() == ShardVerdict::Held).count();
+    let pass = match doubt {
+        Some(doubt) => Err(doubt),
+        None => Pass::of_shards(number(passed), first.shards, trials, share).ok_or_else(|| {
+            ReasonId::BudgetTooShort.with("no shard tested a planned fault; raise --budget")
+        }),
+    };
+    let conclusion = match (failure, &pass) {
+        (Some(shard), _) => shard.failure(),
+        (None, Ok(pass)) => Conclusion::Held(*pass),
+        (None, Err(doubt)) => Conclusion::Undecided(doubt.id),
     };
     let verdict = conclusion.verdict();
     let reason = conclusion.reason().map(ReasonId::name);
@@ -216,7 +225,7 @@ pub fn merge_shards(results: &[ShardResult]) -> Result<MergedShards, ShardError>
             "a replay is no shard of a search".into()
         }
         Some(shard) => format!("in shard {}/{}, {}", shard.plan.shard, first.shards, shard.summary),
-        None => doubt.map_or_else(|| describe_pass(first, trials, share), |doubt| doubt.text),
+        None => pass.map_or_else(|doubt| doubt.text, |pass| describe_pass(first, pass)),
     };
     let mut text = format!("{}: {summary}\n", verdict.name());
     text += &rows_text(reason.map(help).as_slice());
@@ -234,9 +243,9 @@ pub fn merge_shards(results: &[ShardResult]) -> Result<MergedShards, ShardError>
     Ok(MergedShards { verdict, summary, text, json })
 }
 
-fn describe_pass(plan: &PlanResult, trials: u64, share: Share) -> String {
-    let trials = counted(trials, "trial");
-    let mut summary = format!("{} in {trials} with {}", plan.claims, describe_share(share));
+fn describe_pass(plan: &PlanResult, pass: Pass) -> String {
+    let trials = counted(pass.trials(), "trial");
+    let mut summary = format!("{} in {trials} with {}", plan.claims, describe_share(pass.share()));
     summary.extend(plan.named_classes.as_ref().map(|classes| format!(" ({classes})")));
     if !plan.skip.is_empty() {
         let _ = write!(summary, ", except for {}", plan.skip.join(", "));

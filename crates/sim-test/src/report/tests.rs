@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{ClassTable, Settings, page, undecided_by_coverage};
+use super::{ClassTable, Settings, page};
 use crate::baseline::Baseline;
+use crate::conclusion::{undecided_by_coverage, untested_class};
 use crate::coverage::{Coverage, Status};
 use crate::fault::Class;
 use crate::fixtures::{Builder, Sent, adder, copier, inserter, plan_scope};
 use crate::plan::{Plan, Scope};
+use crate::review::Review;
 use crate::search::{Results, measure};
 use crate::spec::Test;
 use crate::spec::tests::{spec, test_of};
@@ -55,7 +57,8 @@ fn only_a_tested_class_has_counts() {
     assert_eq!(crashes[1], "held");
     assert_eq!(crashes[3..], ["0", "3", "0", "0", "45.2 s"]);
     assert!(errors[1] == "not tested" && errors.len() == 3);
-    assert!(table.untested().unwrap().reason.text.contains("class errors"));
+    let untested = untested_class(&with_duplicates().coverage, &test().classes);
+    assert!(untested.unwrap().reason.text.contains("class errors"));
     assert!(table.left_out().unwrap().1.starts_with("deploys, races, outages, bad-records"));
 }
 
@@ -103,7 +106,7 @@ fn a_slow_recovery_is_named_with_its_fault() {
     let mut trial = builder.inputs(4).handle(0..4).finish(coverage.take(None).unwrap());
     for seconds in [45, 600] {
         trial.rounds[0].recovery = Some(Duration::from_secs(seconds));
-        coverage.add(&baseline, &[], &trial, &builder.judge(&baseline));
+        coverage.add(&Review::new(&baseline, &trial), None);
         let text = super::rows_text(&super::rows::caveats(&coverage));
         assert_eq!(text.contains("to catch up after app"), seconds == 600, "{text}");
     }
@@ -119,7 +122,7 @@ fn run_essential(coverage: &mut Coverage, misses: u32) -> u32 {
         let mut builder = Builder::new();
         let mut trial = builder.inputs(4).handle(0..4).finish(job);
         trial.rounds[0].miss = miss;
-        coverage.add(&copier(), &[], &trial, &builder.judge(&copier()));
+        coverage.add(&Review::new(&copier(), &trial), None);
     }
     attempts
 }

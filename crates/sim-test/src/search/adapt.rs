@@ -27,6 +27,10 @@ impl Attempt {
         failed.or(self.results.sample.as_ref()).map(|example| &example.trial)
     }
 
+    pub(super) fn lacks_server(&self) -> bool {
+        self.run().is_some_and(lacks_server)
+    }
+
     /// Returns whether the first output has records. A later one may be a dead-letter topic.
     fn has_output(&self, test: &Test) -> bool {
         self.run().is_some_and(|Finished { history, .. }| {
@@ -88,7 +92,7 @@ fn is_silent(test: &Test, run: &Finished) -> bool {
 }
 
 impl Search<'_> {
-    fn try_inputs(&self, inputs: Inputs) -> Result<Attempt, SearchError> {
+    pub(super) fn try_inputs(&self, inputs: Inputs) -> Result<Attempt, SearchError> {
         let context = Context { inputs: &inputs, ..*self.context };
         let mut search = Search { context: &context, ..*self };
         let mut results = Results::default();
@@ -198,34 +202,9 @@ impl Search<'_> {
         Ok(if is_better { second } else { first })
     }
 
-    /// Takes the right totals from a single instance if several disagree without any fault.
-    fn choose_instances(&self, first: Attempt) -> Result<Attempt, SearchError> {
-        let racing = |it: &Attempt| it.baseline.as_ref().map(|it| it.content.racing_totals());
-        let mut test = self.context.test.clone();
-        let has_several = test.processes.iter().any(|process| process.instances > Some(1));
-        let Some(total) = racing(&first)
-            .and_then(|mut all| all.pop())
-            .filter(|_| has_several && self.may_adapt())
-        else {
-            return Ok(first);
-        };
-        (self.console.line)(&format!("{total} differs between two runs; trying one instance"));
-        test.processes.iter_mut().for_each(|process| process.instances = Some(1));
-        let search = Search { context: &Context { test: &test, ..*self.context }, ..*self };
-        let second = Attempt { jobs: first.jobs, ..search.try_inputs(first.inputs.clone())? };
-        if !racing(&second).is_some_and(|all| all.is_empty()) {
-            return Ok(first);
-        }
-        self.note_failure(ReasonId::VaryingTotal.with(format!(
-            "without faults, {total} differed between two runs with several instances, but not \
-             with one; if that is not a lost update, pass --ignore-field"
-        )));
-        Ok(second)
-    }
-
     pub(super) fn adapt_inputs(&self) -> Result<Attempt, SearchError> {
         let first = self.try_inputs(self.context.inputs.clone())?;
-        if first.run().is_some_and(lacks_server) {
+        if first.lacks_server() {
             return Ok(first);
         }
         let runs = lock(&self.monitor.normal_runs).clone();
@@ -239,7 +218,7 @@ impl Search<'_> {
     fn choose_form(&self, first: Attempt) -> Result<Attempt, SearchError> {
         let mut candidates = self.choose_framing(first)?;
         let timed = self.choose_times(self.choose_sequences(candidates.remove(0))?)?;
-        let mut best = self.choose_instances(self.choose_ids(timed)?)?;
+        let mut best = self.choose_ids(timed)?;
         if best.baseline.is_some() && best.has_few_outputs() {
             (self.console.line)(
                 "warning: most inputs have no output; if the application takes them for \

@@ -9,9 +9,9 @@ use super::confirm::{Doubtful, InputLimit, Suspect};
 use super::progress::Progress;
 use super::scheduler::{self, Work};
 use super::shrink::has_workload;
-use super::{Finding, Monitor, Results, Search, SearchError, Undecided, lock, measure};
+use super::{Finding, Monitor, Results, Search, SearchError, Undecided, lock};
 use crate::baseline::Baseline;
-use crate::blind_spots::{blind_spots, unjudged_order};
+use crate::blind_spots::{blind_spots, unjudged_order, untested_rules};
 use crate::claim::Kind;
 use crate::clock;
 use crate::coverage::{Coverage, Extent, Status};
@@ -21,7 +21,8 @@ use crate::plan::{Case, SLOW_START};
 use crate::report::{describe_requests, describe_rounds, number};
 use crate::trial::{Context, Finished, Job, Miss, Schedule, State, run_with_faults};
 use crate::undecided::UndecidedReason;
-use crate::verdict::{Violation, judge};
+use crate::untested;
+use crate::verdict::Violation;
 
 /// After a failure, how long the more promising cases before it may go on. One of them may have a
 /// simpler cause.
@@ -253,6 +254,9 @@ impl Search<'_> {
         for reason in blind_spots(baseline, &test.claims).iter().chain(&reasons) {
             (self.console.line)(&format!("warning: {reason}"));
         }
+        for warning in untested::warnings(baseline) {
+            (self.console.line)(&format!("warning: {warning}"));
+        }
         let plan = self.plan(baseline, speed.unwrap_or(1));
         let deadline = self.deadline_for(&plan);
         // A small shard may have no essential case, and cannot hold without any case.
@@ -280,13 +284,18 @@ impl Search<'_> {
         let mut suspects = Vec::new();
         if let Some(normal) = &results.sample {
             suspects = self.suspects_in(baseline, &normal.trial);
-            suspects.retain(|it| !self.is_skipped(it));
+        }
+        // No fault can make up for a mistake in the test.
+        let mut can_search = untested_rules(baseline).is_empty();
+        if let Some(trial) = self.run_with_competition(baseline)? {
+            can_search &= self.works_with_competition(&trial, results);
+            suspects.extend(self.record(&exploration, &trial, results));
         }
         let mut dismissed = Dismissed::default();
         loop {
             self.confirm_all(&exploration, suspects, &mut dismissed, &mut results.findings)?;
             let is_found = results.findings.iter().any(|it| it.reruns.reproduced > 0);
-            if is_found && !test.options.keep_going {
+            if !can_search || (is_found && !test.options.keep_going) {
                 break;
             }
             suspects = self.run_cases(&exploration, &mut dismissed, results)?;
@@ -330,24 +339,17 @@ impl Search<'_> {
         trial: &Finished,
         results: &mut Results,
     ) -> Vec<Suspect> {
-        let baseline = exploration.baseline;
-        let claims = &self.context.test.claims;
-        let judgment = judge(baseline, &trial.history, 0, trial.settled);
-        let measurements = measure(baseline, claims, trial, &judgment);
-        let mut found = self.suspects_of(baseline, trial, &judgment, &measurements);
-        results.add_accepted(&found);
-        let ids = trial.rounds.iter().map(|round| round.job.id);
-        results.measurements.extend(ids.zip(measurements));
-        let skipped = Vec::from_iter(found.extract_if(.., |suspect| self.is_skipped(suspect)));
+        let judged = self.judge(exploration.baseline, trial);
         let mut coverage = lock(&exploration.coverage);
-        coverage.add(baseline, claims, trial, &judgment);
-        results.counted.push(trial.id);
-        if let Some(suspect) = skipped.first().filter(|_| found.is_empty()) {
-            coverage.entries[suspect.id()].status = Status::Skipped(suspect.diagnosis.cause);
-        }
+        judged.count(results, &mut coverage);
+        let found = judged.suspects;
         describe_rounds(trial, &coverage).iter().for_each(|line| (self.console.detail)(line));
         let mut rounds = trial.rounds.iter();
         let is_kept = !found.is_empty()
+            || coverage
+                .extra_success
+                .as_ref()
+                .is_some_and(|doubt| doubt.example.trial.id == trial.id)
             || rounds
                 .any(|round| round.was_restarted || round.miss.is_some() || !round.is_complete);
         if !is_kept && let Some(recording) = &trial.recording {

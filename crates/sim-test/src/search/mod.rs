@@ -1,12 +1,17 @@
-//! The phases of a test: the runs without faults (`normal`, with `adapt` and `advice`), the search
-//! (`explore`), and the confirmation of a failure (`confirm`). If the `monitor` finds that the
+//! The phases of a test: the runs without faults (`normal`, with `adapt`, `competition` and
+//! `advice`), the search (`explore`, with its `accounting`), and the confirmation of a failure
+//! (`confirm`).
+//!
+//! If the `monitor` finds that the
 //! simulated clock does not work, they begin again with the real one (`fallback`). A test without
 //! topics must first `discover` them, for which it may need `topic_names`.
 
 mod accept;
+mod accounting;
 mod adapt;
 mod advice;
 mod budget;
+mod competition;
 mod confirm;
 mod discover;
 mod error;
@@ -34,6 +39,7 @@ use crate::baseline::Baseline;
 use crate::blind_spots::describe_container;
 use crate::clock::{ClockKind, Schedule};
 use crate::cluster::Kafka;
+pub use crate::conclusion::Undecided;
 use crate::coverage::Extent;
 use crate::dependency::{PreparedStore, check_services, postgres_server, prepare_stores};
 use crate::discovery::TopicChoice;
@@ -47,14 +53,15 @@ use crate::spec::Test;
 use crate::trial::{Context, Shared, run_setup};
 use crate::undecided::ReasonId;
 pub use accept::{failed_call, is_acceptable};
-pub use confirm::{Suspect, suspects};
+pub use accounting::Accounting;
+pub use confirm::Suspect;
 pub use error::SearchError;
 use fallback::Fallback;
 pub use first_run::{Discovery, FirstRunError, first_run, image_variables, try_inputs};
 pub use measure::{Measurement, measure};
 use monitor::Monitor;
 pub use monitor::Times;
-pub use results::{BaselineSource, Finding, Reruns, Results, Topics, Undecided};
+pub use results::{BaselineSource, Finding, Reruns, Results, Topics};
 use scheduler::Jobs;
 pub use scope::Skipped;
 
@@ -445,7 +452,8 @@ fn run_phases(
         rerun_deadline: None,
         jobs: if runs_alone { Jobs::ONE } else { Jobs::new(test.spec.jobs) },
     };
-    let mut attempt = search.adapt_inputs().inspect_err(|_| search.note_unexplained_failures())?;
+    let mut attempt =
+        search.run_without_competition().inspect_err(|_| search.note_unexplained_failures())?;
     if let Some(finding) = lock(&search.monitor.finding).take() {
         attempt.results = Results {
             normal_runs: finding.evidence.clone(),
@@ -458,7 +466,16 @@ fn run_phases(
             (console.detail)(&format!("model: {role}"));
         }
         let context = &Context { inputs: &attempt.inputs, ..*context };
-        let search = Search { context, jobs: attempt.jobs, ..search };
+        let mut jobs = attempt.jobs;
+        if let Some((server, normal)) =
+            postgres_server(context.stores).zip(attempt.results.sample.as_ref())
+        {
+            // A paused instance keeps its connections.
+            let instances = baseline.instances.values().max().unwrap_or(&1) + 1;
+            let each = instances * normal.trial.observations.connections + 2;
+            jobs = jobs.limited_to(server.free_connections() / each);
+        }
+        let search = Search { context, jobs, ..search };
         search.inject_faults(&baseline, replayed, &mut attempt.results)?;
         attempt.results.baseline = Some(baseline);
     }

@@ -19,7 +19,6 @@ use crate::baseline::{Baseline, Timing, Unrepeatable};
 use crate::call::Call;
 use crate::clock::ClockKind;
 use crate::coverage::Example;
-use crate::dependency::postgres_server;
 use crate::fault_free::expects_fixed_inputs;
 use crate::history::Destination;
 use crate::obstacle::{Failure, instance_conflict, unused_dependency};
@@ -377,11 +376,6 @@ impl Search<'_> {
                 "the command exits and leaves the application in the background; its exit codes \
                  are unknown, so run it in the foreground if you can",
             );
-        }
-        if let Some(server) = postgres_server(self.context.stores) {
-            // A paused instance keeps its connections.
-            let each = 2 * runs.iter().map(|it| it.observations.connections).max().unwrap_or(0) + 2;
-            self.jobs = self.jobs.limited_to(server.free_connections() / each);
         }
         // A run that fails because of old state may not get as far as writing it.
         runs.iter_mut().for_each(|run| run.observations.files.extend(files.iter().cloned()));

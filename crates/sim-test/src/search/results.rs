@@ -9,22 +9,17 @@ use serde::{Deserialize, Serialize};
 use super::accept::Matches;
 use super::{Measurement, Suspect, Times};
 use crate::baseline::Baseline;
-use crate::blind_spots::blind_spots;
 use crate::clock::ClockKind;
 use crate::code::Threads;
+use crate::conclusion::{NoPass, Pass, Required, TestRecord, Undecided};
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::Diagnosis;
 use crate::discovery::{TopicChoice, TopicsSeen};
 use crate::fault::Fault;
-use crate::report::{
-    ClassTable, Settings, undecided_by_coverage, undecided_by_judgment, unknown_topics,
-    unsatisfied_invariants,
-};
+use crate::report::Settings;
 use crate::scope::Scope;
-use crate::trial::End;
 use crate::trial::Finished;
-use crate::undecided::{ReasonId, UndecidedReason};
-use crate::verdict::unjudged_alternatives;
+use crate::undecided::UndecidedReason;
 
 /// What a baseline is derived from.
 #[derive(Clone, Deserialize, Serialize)]
@@ -83,22 +78,6 @@ pub struct Reruns {
     pub with_same_input: usize,
 }
 
-/// Why a test can neither hold nor fail, with the trial that shows it.
-pub struct Undecided {
-    pub reason: UndecidedReason,
-    pub example: Option<Example>,
-    /// The faults for the replay file, unless they are those of that trial's round.
-    pub faults: Vec<Fault>,
-    /// What was seen, each with an option that may help.
-    pub hints: Vec<String>,
-}
-
-impl Undecided {
-    pub const fn new(reason: UndecidedReason) -> Undecided {
-        Undecided { reason, example: None, faults: Vec::new(), hints: Vec::new() }
-    }
-}
-
 /// Everything that a test has found out.
 #[derive(Default)]
 pub struct Results {
@@ -155,46 +134,29 @@ impl Results {
         self.topics = Some(Topics::of(&choice));
     }
 
-    /// Adds every reason why the test cannot hold to those of the search, in the report's order.
-    pub fn conclude(&mut self, test: &Settings) {
-        if self.is_interrupted {
-            self.undecided =
-                vec![Undecided::new(ReasonId::Interrupted.with("the test was interrupted"))];
-            self.has_doubts = true;
-            self.sample = None;
-            return;
-        }
-        if self.findings.is_empty() && self.undecided.is_empty() {
-            self.undecided.extend(self.first_failure.take().map(Undecided::new));
-        }
-        let Some(baseline) = &self.baseline else { return };
-        let mut doubts = blind_spots(baseline, &test.claims);
-        doubts.extend(unjudged_alternatives(&baseline.scope, &baseline.history));
-        doubts.extend(unknown_topics(baseline, &self.coverage));
-        doubts.append(&mut self.doubts);
-        if self.has_plan {
-            doubts.extend(unsatisfied_invariants(baseline, &self.coverage));
-        }
-        doubts.retain(|doubt| self.undecided.iter().all(|known| known.reason.text != doubt.text));
-        self.undecided.extend(undecided_by_judgment(&self.coverage));
-        self.undecided.extend(doubts.into_iter().map(Undecided::new));
-        self.has_doubts = !self.undecided.is_empty();
-        if self.has_plan {
-            self.undecided.extend(undecided_by_coverage(&self.coverage));
-        } else if let Some(example) = &self.coverage.stalled
-            && example.trial.end == End::Settled
-            && self.findings.is_empty()
-            && self.undecided.is_empty()
-        {
-            let reason = "after the faults, some inputs could not be judged; raise --idle";
-            self.undecided.push(Undecided {
-                example: Some(example.clone()),
-                ..Undecided::new(ReasonId::InputsNotJudged.with(reason))
-            });
-        }
+    /// Returns the judge's pass, or else keeps its reasons.
+    pub fn conclude(&mut self, test: &Settings) -> Option<Pass> {
+        self.sample.take_if(|_| self.is_interrupted);
         // Another shard may have the essential faults of a class.
-        if self.undecided.is_empty() && test.names_classes && test.shard.count == 1 {
-            self.undecided.extend(ClassTable::new(test, self).untested());
+        let classes =
+            if test.names_classes && test.shard.count == 1 { &test.classes[..] } else { &[] };
+        let record = TestRecord {
+            baseline: self.baseline.as_ref(),
+            coverage: &self.coverage,
+            required: if self.has_plan { Required::Plan(classes) } else { Required::Replay },
+            has_findings: !self.findings.is_empty(),
+            is_interrupted: self.is_interrupted,
+            obstacles: std::mem::take(&mut self.undecided),
+            doubts: std::mem::take(&mut self.doubts),
+            first_failure: self.first_failure.take(),
+        };
+        match record.conclude() {
+            Ok(pass) => Some(pass),
+            Err(NoPass { reasons, has_doubts }) => {
+                self.undecided = reasons;
+                self.has_doubts = has_doubts;
+                None
+            }
         }
     }
 }

@@ -18,7 +18,8 @@ use seedlog::message::Api;
 pub use self::control::{Doubtful, InputLimit};
 pub use self::first::FirstReproduction;
 use super::accept::Acceptance;
-use super::measure::{Measurement, measure};
+use super::accounting::{Accounting, JudgedTrial};
+use super::measure::Measurement;
 use super::scheduler::{self, Jobs, Repetition};
 use super::shrink::{has_workload, shortened};
 use super::{Fallback, Finding, Reruns, Search, SearchError, lock};
@@ -26,16 +27,16 @@ use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::clock::{ClockKind, Schedule};
 use crate::code::Threads;
-use crate::coverage::{Coverage, Example, round_of};
-use crate::diagnosis::{Cause, Diagnosis, diagnose_input};
+use crate::coverage::{Coverage, Example};
+use crate::diagnosis::{Cause, Diagnosis};
 use crate::fault::{Action, Fault, InputState, Target, When, describe_all};
 use crate::pace::Pace;
 use crate::plan::{Case, Position, states_at_kill};
 use crate::report::describe_rounds;
-use crate::spec::{Accepted, Test};
+use crate::spec::Test;
 use crate::trial::{self, Context, End, Finished, Job, State, run_with_faults};
 use crate::undecided::{ReasonId, UndecidedReason};
-use crate::verdict::{Judgment, Violation, judge};
+use crate::verdict::{Violation, judge};
 
 const RERUNS: usize = 3;
 /// The time for all reruns of a workload with the real clock.
@@ -77,37 +78,6 @@ impl Suspect {
     pub fn id(&self) -> usize {
         self.example.trial.rounds.get(self.example.round).map_or(0, |round| round.job.id)
     }
-}
-
-/// Returns a suspect for each claim that a trial has violated.
-pub fn suspects(
-    baseline: &Baseline,
-    trial: &Finished,
-    judgment: &Judgment,
-    measurements: &[Measurement],
-    found_after: Duration,
-    accepted: &[Accepted],
-) -> Vec<Suspect> {
-    // The missing output may have been meant for the refused server.
-    if trial.history.has_refused_connection() {
-        return Vec::new();
-    }
-    let claims = &baseline.scope.claims;
-    let mut suspects = Vec::new();
-    for violation in judgment.violations(claims) {
-        let round = round_of(trial, judgment, violation);
-        let example = Example { trial: trial.clone(), round };
-        let acceptance = Acceptance::new(accepted, baseline, &example, judgment, violation);
-        let input = acceptance.other_input;
-        suspects.push(Suspect {
-            diagnosis: diagnose_input(baseline, &trial.history, judgment, violation, input),
-            example,
-            acceptance,
-            found_after,
-            measurement: measurements.get(round).cloned().unwrap_or_default(),
-        });
-    }
-    suspects
 }
 
 /// Splits the faults of a replay file into its rounds. There is at least one.
@@ -189,31 +159,28 @@ impl Search<'_> {
         Search { rerun_deadline: end.into_iter().chain(self.rerun_deadline).min(), ..*self }
     }
 
-    pub(super) fn is_skipped(&self, suspect: &Suspect) -> bool {
-        suspect.is_skipped_by(&self.skipped.causes)
-    }
-
-    /// Returns a suspect for each claim that a trial has violated.
-    pub(super) fn suspects_in(&self, baseline: &Baseline, trial: &Finished) -> Vec<Suspect> {
-        let judgment = judge(baseline, &trial.history, 0, trial.settled);
-        let measurements = measure(baseline, &self.context.test.claims, trial, &judgment);
-        self.suspects_of(baseline, trial, &judgment, &measurements)
-    }
-
-    pub(super) fn suspects_of(
-        &self,
-        baseline: &Baseline,
-        trial: &Finished,
-        judgment: &Judgment,
-        measurements: &[Measurement],
-    ) -> Vec<Suspect> {
-        let accepted = &self.context.test.options.accept;
-        let suspects =
-            suspects(baseline, trial, judgment, measurements, self.started.elapsed(), accepted);
-        if let Some(suspect) = suspects.iter().find(|suspect| !self.is_skipped(suspect)) {
+    /// Judges a trial, and remembers its failure even if nothing counts it.
+    pub(super) fn judge<'t>(
+        &'t self,
+        baseline: &'t Baseline,
+        trial: &'t Finished,
+    ) -> JudgedTrial<'t> {
+        let accounting = Accounting {
+            baseline,
+            accepted: &self.context.test.options.accept,
+            skipped: &self.skipped.causes,
+            elapsed: self.started.elapsed(),
+        };
+        let judged = accounting.judge(trial);
+        if let Some(suspect) = judged.suspects.first() {
             self.note_failure(suspect.describe_unconfirmed());
         }
-        suspects
+        judged
+    }
+
+    /// Returns the violations of a trial that the user does not tolerate.
+    pub(super) fn suspects_in(&self, baseline: &Baseline, trial: &Finished) -> Vec<Suspect> {
+        self.judge(baseline, trial).suspects
     }
 
     /// Runs some work with a changed test, and with the schedule of a trial.
@@ -227,7 +194,7 @@ impl Search<'_> {
         work(&Search { context: &Context { test, schedule, ..*self.context }, ..*self })
     }
 
-    fn repeat(
+    pub(super) fn repeat(
         &self,
         baseline: &Baseline,
         faults: &[Fault],
@@ -291,7 +258,7 @@ impl Search<'_> {
         let mut failures = Vec::new();
         for trial in trials {
             let mut suspects = self.suspects_in(baseline, trial).into_iter();
-            match suspects.find(|it| it.diagnosis.violation == violation && !self.is_skipped(it)) {
+            match suspects.find(|suspect| suspect.diagnosis.violation == violation) {
                 Some(failure) => failures.push(failure),
                 None => reruns.without_result += usize::from(!has_result(trial, faults)),
             }

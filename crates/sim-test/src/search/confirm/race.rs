@@ -19,7 +19,7 @@ impl Search<'_> {
         }
         let mut faults = vec![interleaving.fault.clone()];
         let process = &interleaving.fault.process;
-        if interleaving.has_two_instances && baseline.history.instance_count(process) == 1 {
+        if interleaving.has_two_instances && baseline.instance_count(process) == 1 {
             if !self.is_chosen(Action::Join) {
                 return Ok(None);
             }

@@ -5,7 +5,8 @@ use seedlog_sim_run::delivery::counted;
 use super::{CONFIRMING, Doubtful, finding, has_result};
 use crate::baseline::Baseline;
 use crate::clock::Schedule;
-use crate::coverage::Example;
+use crate::coverage::{Coverage, Example};
+use crate::extra_success::ExtraSuccess;
 use crate::fault::{Fault, describe_all};
 use crate::inventory::Inventory;
 use crate::plan::{Plan, Scope, Shard, at_corresponding_calls, in_transaction, states_at_kill};
@@ -14,7 +15,7 @@ use crate::search::kafka::PAUSE_CAVEAT;
 use crate::search::{Finding, Results, Search, SearchError, Undecided};
 use crate::trial::{End, Finished};
 use crate::undecided::ReasonId;
-use crate::verdict::{Violation, judge};
+use crate::verdict::Violation;
 
 const REPLAYING: &str = "replaying the faults";
 
@@ -226,30 +227,32 @@ impl Search<'_> {
 
     fn violation(&self, baseline: &Baseline, series: &Series) -> Option<Violation> {
         let suspects = series.trials.iter().flat_map(|trial| self.suspects_in(baseline, trial));
-        suspects
-            .filter(|suspect| !self.is_skipped(suspect))
-            .map(|suspect| suspect.diagnosis.violation)
-            .min()
+        suspects.map(|suspect| suspect.diagnosis.violation).min()
     }
 
     fn is_in_vain(&self, baseline: &Baseline, series: &Series) -> bool {
         let has_unknown_write = series.trials.iter().any(|trial| {
             Inventory::of_trial(baseline, &trial.history, trial.settled).unknown().next().is_some()
         });
+        let has_extra_success = series
+            .trials
+            .iter()
+            .any(|trial| !ExtraSuccess::all(baseline, &trial.history, 0..trial.settled).is_empty());
         series.has_always_missed()
+            && !has_extra_success
             && !has_unknown_write
             && self.violation(baseline, series).is_none()
     }
 
     fn count_trials(&self, baseline: &Baseline, all: &[Series], results: &mut Results) {
-        let trials = all.iter().flat_map(|series| &series.trials);
-        for trial in trials.clone() {
-            let judgment = judge(baseline, &trial.history, 0, trial.settled);
-            results.coverage.add(baseline, &self.context.test.claims, trial, &judgment);
-            results.counted.push(trial.id);
+        let mut coverage = Coverage::default();
+        let mut suspects = Vec::new();
+        for trial in all.iter().flat_map(|series| &series.trials) {
+            let judged = self.judge(baseline, trial);
+            judged.count(results, &mut coverage);
+            suspects.extend(judged.tolerated);
         }
-        let suspects = Vec::from_iter(trials.flat_map(|trial| self.suspects_in(baseline, trial)));
-        results.add_accepted(&suspects);
+        results.coverage = coverage;
         let causes = &self.skipped.causes;
         if let Some(suspect) =
             suspects.iter().find(|suspect| suspect.diagnosis.is_skipped_by(causes))

@@ -1,4 +1,6 @@
 //! Takes each entity through its steps. A step follows the delivery of the one before it.
+//!
+//! The copies of a step are sent together, except in the runs that show what is normal.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -25,16 +27,18 @@ const DELIVERY_TIME: Duration = Duration::from_secs(6);
 const COMMIT_TIME: Duration = Duration::from_secs(70);
 /// How long a producer waits before it appends the next record of an entity to the same partition.
 const SAME_PARTITION_TIME: Duration = Duration::from_secs(1);
+/// The idle time before the next copy in a run without faults, because a handler may go on after
+/// its commit or its response. The longer one applies until a copy has written something.
+const COPY_PAUSE: Duration = Duration::from_millis(400);
+const FIRST_WRITE_TIME: Duration = Duration::from_secs(2);
 /// Many entities are looked at less often.
 const SCAN_TIME_PER_ENTITY: Duration = Duration::from_micros(100);
 
 enum State {
     Ready,
-    /// The driver still runs so many copies. `failure` is that of another.
+    /// The driver still runs so many copies.
     Running {
         copies: usize,
-        has_succeeded: bool,
-        failure: Option<StepEvent>,
     },
     Delivering {
         committed_at: Option<Instant>,
@@ -44,12 +48,22 @@ enum State {
     },
 }
 
+/// The copies of the current step.
+#[derive(Default)]
+struct Copies {
+    /// The numbers of those that were sent.
+    sent: Range<usize>,
+    has_succeeded: bool,
+    failure: Option<StepEvent>,
+}
+
 struct Entity {
     /// The number of its first input.
     first: usize,
     sequence: usize,
     step: usize,
     state: State,
+    copies: Copies,
     captures: Captures,
     record_bytes: usize,
 }
@@ -66,17 +80,18 @@ pub struct Entities {
 
 impl Entities {
     pub fn on_step_done(&mut self, done: StepDone) {
-        let Some(Entity {
-            state: State::Running { copies, has_succeeded, failure }, captures, ..
-        }) = self.open.get_mut(&done.entity)
+        let Some(Entity { state: State::Running { copies: running }, copies, captures, .. }) =
+            self.open.get_mut(&done.entity)
         else {
             return;
         };
-        *copies -= 1;
+        *running -= 1;
         match done.result {
-            Ok(values) if !std::mem::replace(has_succeeded, true) => captures.extend(values),
+            Ok(values) if !std::mem::replace(&mut copies.has_succeeded, true) => {
+                captures.extend(values)
+            }
             Ok(_) => {}
-            Err(event) => *failure = Some(event),
+            Err(event) => copies.failure = Some(event),
         }
     }
 }
@@ -99,6 +114,7 @@ impl<'a> App<'a> {
                         sequence,
                         step: 0,
                         state: State::Ready,
+                        copies: Copies::default(),
                         captures: Captures::new(),
                         record_bytes,
                     },
@@ -139,15 +155,17 @@ impl<'a> App<'a> {
     /// Takes an entity as far as it can go now, and keeps it if it has steps left.
     fn advance(&mut self, mut entity: Entity, records: &mut Vec<Input>) -> Result<(), Fatal> {
         while !self.steps_of(&entity).is_empty() {
+            let has_next_copy = entity.copies.sent.len() < self.steps_of(&entity)[0].copies;
             let is_done = match &mut entity.state {
                 State::Ready => {
-                    entity.state = self.begin_step(&entity, records)?;
+                    entity.state = self.begin_step(&mut entity, records)?;
                     continue;
                 }
-                State::Running { copies: 0, has_succeeded, failure } => {
+                State::Running { copies: 0 } => {
+                    let have_all_failed = !entity.copies.has_succeeded && !has_next_copy;
+                    let failure = entity.copies.failure.take();
                     if let Some(event) = failure
-                        .take()
-                        .filter(|event| !*has_succeeded || event.result == StepResult::Impossible)
+                        .filter(|event| have_all_failed || event.result == StepResult::Impossible)
                     {
                         return self.abandon(&entity, event);
                     }
@@ -155,6 +173,7 @@ impl<'a> App<'a> {
                     continue;
                 }
                 State::Running { .. } => false,
+                State::Delivering { .. } if has_next_copy => self.is_copy_finished(&entity),
                 State::Delivering { .. } => self.is_delivered(&mut entity),
                 State::Waiting { until } => {
                     self.entities.are_waiting = true;
@@ -165,7 +184,10 @@ impl<'a> App<'a> {
                 self.entities.open.insert(entity.first, entity);
                 return Ok(());
             }
-            entity.step += 1;
+            if !has_next_copy {
+                entity.step += 1;
+                entity.copies = Copies::default();
+            }
             entity.state = State::Ready;
         }
         self.history.steps.open.remove(&entity.first);
@@ -173,14 +195,39 @@ impl<'a> App<'a> {
         Ok(())
     }
 
-    fn begin_step(&mut self, entity: &Entity, records: &mut Vec<Input>) -> Result<State, Fatal> {
+    /// Returns the numbers of the copies to send now, and counts them as sent.
+    fn take_copies(&self, entity: &mut Entity) -> Range<usize> {
+        let step = &self.steps_of(entity)[0];
+        let sent = &mut entity.copies.sent;
+        // Copies can differ, so the two runs without faults try both orders for each entity.
+        let is_ascending =
+            (entity.first / self.inputs.topics() + self.trial_number).is_multiple_of(2);
+        if self.baseline.is_some() || matches!(step.action, StepAction::Wait(_)) {
+            *sent = 0..step.copies;
+            sent.clone()
+        } else if is_ascending {
+            sent.end += 1;
+            sent.end - 1..sent.end
+        } else {
+            *sent = step.copies - sent.len() - 1..step.copies;
+            sent.start..sent.start + 1
+        }
+    }
+
+    /// Begins the current step, or its next copy.
+    fn begin_step(
+        &mut self,
+        entity: &mut Entity,
+        records: &mut Vec<Input>,
+    ) -> Result<State, Fatal> {
         let step = &self.steps_of(entity)[0];
         let at = self.now();
         let inputs = self.inputs_of(entity);
         // The idle time restarts at the next poll, so that all entities of this one see the same.
         self.history.active = at;
         self.clock.record_progress();
-        for input in inputs.clone() {
+        let copies = self.take_copies(entity);
+        for input in inputs.clone().take(copies.end).skip(copies.start) {
             let mut record = self.inputs.get_with(input, &entity.captures)?;
             let key = record.key.as_ref().map(|key| key.escape_ascii().to_string().into());
             self.history.observe(Observation::StepSent {
@@ -211,7 +258,7 @@ impl<'a> App<'a> {
                 State::Waiting { until: at + time }
             }
             StepAction::Request { .. } | StepAction::Sql { .. } | StepAction::Command(_) => {
-                for copy in 0..step.copies {
+                for copy in copies.clone() {
                     let id = StepId {
                         sequence: entity.sequence,
                         step: entity.step,
@@ -223,7 +270,7 @@ impl<'a> App<'a> {
                         .push(Action::RunStep(Task { id, captures: entity.captures.clone() }));
                 }
                 self.status.is_sending = true;
-                State::Running { copies: step.copies, has_succeeded: false, failure: None }
+                State::Running { copies: copies.len() }
             }
         })
     }
@@ -296,10 +343,52 @@ impl<'a> App<'a> {
             && !may_be_reply(normal(next - 1), normal(next))
     }
 
+    /// Returns whether the application has written anything for some inputs since a time.
+    fn has_effect(&self, mut inputs: Range<usize>, since: Instant) -> bool {
+        let history = &self.history;
+        inputs.any(|input| {
+            history.calls_of(input).any(|call| call.committed >= Some(since) && !call.is_read())
+                || history.inputs[input].outputs().any(|record| record.at >= since)
+        })
+    }
+
+    fn are_fetched(&self, records: &[&Record]) -> bool {
+        records.iter().all(|record| {
+            let running = self.supervisor.running();
+            let mut clients = running.filter_map(|instance| self.history.clients.get(&instance.id));
+            clients.any(|client| client.positions.get(&record.partition) > Some(&record.offset))
+        })
+    }
+
+    /// Returns whether the next copy would not compete with those that were sent.
+    fn is_copy_finished(&self, entity: &Entity) -> bool {
+        let inputs = self.inputs_of(entity);
+        let sent =
+            self.history.inputs[inputs.clone()].get(entity.copies.sent.clone()).unwrap_or_default();
+        let is_unwritten =
+            sent.iter().any(|trace| trace.submission.is_none() && trace.records.is_empty());
+        let unhandled = self.unhandled(entity, &self.steps_of(entity)[0]);
+        if is_unwritten || self.status.has_calls_in_flight || !self.are_fetched(&unhandled) {
+            return false;
+        }
+        let since = sent.iter().map(|trace| trace.written).min();
+        let has_effect = since.is_none_or(|since| self.has_effect(entity.first..inputs.end, since));
+        let pause = if self.test.idle_option().is_given {
+            self.test.idle
+        } else if has_effect {
+            COPY_PAUSE
+        } else if unhandled.is_empty() {
+            FIRST_WRITE_TIME
+        } else {
+            DELIVERY_TIME
+        };
+        self.clock.idle() >= pause
+    }
+
     fn is_delivered(&mut self, entity: &mut Entity) -> bool {
         let [_, next, ..] = self.steps_of(entity) else { return true };
         let history = &self.history;
-        let mut sent = entity.first..self.inputs_of(entity).end;
+        let sent = entity.first..self.inputs_of(entity).end;
         let traces = &history.inputs[self.inputs_of(entity)];
         let is_record = matches!(next.action, StepAction::Record);
         let is_overtaken = |trace: &Trace| {
@@ -326,10 +415,7 @@ impl<'a> App<'a> {
         {
             return true;
         }
-        let has_effect = sent.any(|input| {
-            history.calls_of(input).any(|call| call.committed >= Some(since) && !call.is_read())
-                || history.inputs[input].outputs().any(|record| record.at >= since)
-        });
+        let has_effect = self.has_effect(sent, since);
         let unhandled = self.unhandled(entity, next);
         if unhandled.is_empty() {
             let State::Delivering { committed_at } = &mut entity.state else { return true };
@@ -338,11 +424,7 @@ impl<'a> App<'a> {
         }
         let expects_commit = self.baseline.is_some()
             && unhandled.iter().all(|record| !history.committed(&record.partition).is_empty());
-        let is_fetched = unhandled.iter().all(|record| {
-            let mut clients =
-                self.supervisor.running().filter_map(|instance| history.clients.get(&instance.id));
-            clients.any(|client| client.positions.get(&record.partition) > Some(&record.offset))
-        });
+        let is_fetched = self.are_fetched(&unhandled);
         let may_be_done =
             is_fetched && !self.supervisor.is_fault_active && !self.status.has_calls_in_flight;
 

@@ -19,6 +19,7 @@ use super::recovery::recovery_time;
 use super::watchdog::{Advice, Watchdog};
 use crate::baseline::Baseline;
 use crate::claim::highest_bound;
+use crate::extra_success::ExtraSuccess;
 use crate::fault::{Fault, describe_all};
 use crate::history::{Batch, EventKind};
 use crate::pace::{Limits, Pace, inputs_in};
@@ -263,7 +264,10 @@ impl<'a> Rounds<'a> {
         self.state.rounds += 1;
         self.state.have_leaders_moved |=
             self.faults.fired().any(|fault| fault.action.moves_leaders());
-        let has_held = judgment.violations(claims).is_empty() && !judgment.is_unknown(claims);
+        let inputs = self.round.inputs.start..app.history.inputs.len();
+        let has_held = judgment.violations(claims).is_empty()
+            && !judgment.is_unknown(claims)
+            && ExtraSuccess::all(self.baseline, &app.history, inputs).is_empty();
         if has_held && app.history.doubt.is_none() && self.can_continue(app) {
             Phase::AwaitingCluster { until: app.now() + app.limits.long }
         } else {
