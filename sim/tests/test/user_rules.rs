@@ -63,6 +63,26 @@ fn a_query_for_a_misspelled_topic_does_not_hold() {
 }
 
 #[test]
+fn try_names_a_violated_rule_with_its_row_and_a_rule_that_tests_nothing() {
+    let directory = project("try-rules");
+    let try_rule = |input: &str, condition: &str| {
+        let query = format!("select topic from records where topic = 'invoices' and {condition}");
+        write(&directory, &[input, &invariant("never", &query)]);
+        run(&directory, &["test", "test.toml", "--try"])
+    };
+    let violated = try_rule(ORDER, "value ->> '$.invoice.id' > 0");
+    for text in ["\"my rule\" does not hold", "topic = 'invoices'", "cast the field"] {
+        expect(violated.clone(), 3, text);
+    }
+    let without_steps = ORDER.replace("[[test.step]]\ntopic", "input").replace("{entity}", "a");
+    expect(
+        try_rule(&without_steps, "value ->> 'customer' = 'x'"),
+        3,
+        "did you mean \"invoice.customer\"",
+    );
+}
+
+#[test]
 fn captured_values_and_rows_stay_text() {
     let directory = project("captured-text");
     let text = "a'b\"c $(touch ran) `touch ran` {token} </script>";

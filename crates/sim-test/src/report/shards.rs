@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use seedlog_sim_judge::untested::still_missing;
 use seedlog_sim_run::delivery::{counted, thousands};
 use seedlog_sim_run::run::Verdict;
 use serde::{Deserialize, Serialize};
@@ -45,6 +46,9 @@ pub struct PlanResult {
     /// classes of `--faults` without a covered fault.
     unsatisfied_invariants: BTreeSet<String>,
     untested_classes: BTreeSet<String>,
+    /// The same for the tables and fields that an invariant needs, by their probes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    missing_data: BTreeMap<String, Option<UndecidedReason>>,
 }
 
 impl PlanResult {
@@ -63,6 +67,10 @@ impl PlanResult {
             named_classes: test
                 .names_classes
                 .then(|| Vec::from_iter(test.classes.iter().map(|class| class.name())).join(", ")),
+            missing_data: (baseline.clone())
+                .flat_map(|baseline| still_missing(baseline, &results.coverage.evaluations))
+                .map(|data| (data.probe.to_string(), data.reason))
+                .collect(),
             unsatisfied_invariants: baseline
                 .flat_map(|baseline| unsatisfied_names(baseline, &results.coverage))
                 .collect(),
@@ -109,7 +117,8 @@ impl ShardResult {
     /// Returns its verdict, without the doubts that another shard may remove.
     fn own_verdict(&self) -> ShardVerdict {
         let unsatisfied = self.plan.unsatisfied_invariants.iter();
-        let removable = Vec::from_iter(unsatisfied.map(|name| describe_unsatisfied(name).text));
+        let mut removable = Vec::from_iter(unsatisfied.map(|name| describe_unsatisfied(name).text));
+        removable.extend(self.plan.missing_data.values().flatten().map(ToString::to_string));
         let has_other_doubt = self.cause.is_some()
             || self.doubts.is_empty()
             || self.doubts.iter().any(|doubt| !removable.contains(doubt));
@@ -166,7 +175,12 @@ fn common_doubt(shards: &BTreeMap<u64, &ShardResult>) -> Option<UndecidedReason>
         all.reduce(|common, names| &common & &names)?.pop_first()
     };
     let invariant = in_all(|plan| &plan.unsatisfied_invariants);
-    invariant.map(|name| describe_unsatisfied(&name)).or_else(|| {
+    let missing = (shards.values().flat_map(|shard| &shard.plan.missing_data))
+        .filter(|(probe, _)| {
+            shards.values().all(|shard| shard.plan.missing_data.contains_key(*probe))
+        })
+        .find_map(|(_, reason)| reason.clone());
+    invariant.map(|name| describe_unsatisfied(&name)).or(missing).or_else(|| {
         let class = in_all(|plan| &plan.untested_classes)?;
         Some(
             ReasonId::NoFaultApplies.with(format!(
@@ -269,6 +283,7 @@ mod tests {
             named_classes: None,
             unsatisfied_invariants: BTreeSet::new(),
             untested_classes: BTreeSet::new(),
+            missing_data: BTreeMap::new(),
         };
         let doubts = Vec::from_iter((verdict == ShardVerdict::Undecided).then(|| "why".into()));
         let summary = "why".into();
@@ -308,6 +323,20 @@ mod tests {
         assert_eq!(verdict(std::slice::from_ref(&failed)), Verdict::Violated);
         let [one, two] = [1, 2].map(|number| shard(number, ShardVerdict::Held));
         assert_eq!(verdict(&[failed, one, two]), Verdict::Violated);
+    }
+
+    #[test]
+    fn one_shard_must_have_a_value_for_a_field() {
+        let mut lacking = shard(1, ShardVerdict::Undecided);
+        lacking
+            .plan
+            .missing_data
+            .insert("0".into(), Some(ReasonId::UnknownFieldInQuery.with("why")));
+        lacking.plan = serde_json::from_value(json!(lacking.plan)).unwrap();
+        let mut other = shard(2, ShardVerdict::Held);
+        assert_eq!(verdict(&[lacking.clone(), other.clone()]), Verdict::Held);
+        other.plan.missing_data.insert("0".into(), None);
+        assert_eq!(verdict(&[lacking, other]), Verdict::Undecided);
     }
 
     #[test]
