@@ -32,16 +32,15 @@ def confirm(order: Order) -> None:
 
 def notify(order: Order) -> None:
     """Two bugs drop an order, and both have their innermost frame in `call`."""
-    customer = order["id"] if FORM == "with-token" else "all"
     try:
-        call("GET", f"/customers/{customer}", {})
+        call("GET", f"/customers/{order['id']}", {})
     except OSError:
-        logging.exception("no customer for %s", order["id"])
+        logging.getLogger().exception("no customer for %s", order["id"])
         return
     try:
         call("POST", "/mails", order)
     except OSError:
-        logging.exception("no mail for %s", order["id"])
+        logging.getLogger().exception("no mail for %s", order["id"])
 
 
 run(globals()[CASE])

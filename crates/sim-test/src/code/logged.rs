@@ -1,6 +1,6 @@
 //! Picks the lines of a log that are about one input, and about the failures of its requests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -221,6 +221,14 @@ impl<'a> TrialLog<'a> {
 
     pub fn place_for(&self, input: usize) -> Option<Place> {
         self.relevant_errors(input).first()?.place.clone()
+    }
+
+    /// Returns the project's other frames in the error that has the place for an input.
+    pub fn callers_for(&self, input: usize) -> Option<BTreeSet<Place>> {
+        let entry = *self.relevant_errors(input).first()?;
+        let mut places = BTreeSet::from_iter(places_in(self.trial, &entry.lines().join("\n")));
+        places.remove(entry.place.as_ref()?);
+        Some(places)
     }
 
     /// Returns the first errors for an input. If none has its token, adds the last line that has.

@@ -6,9 +6,13 @@ use crate::search::{Finding, Results, failed_call, is_acceptable};
 use crate::spec::Accepted;
 
 pub fn entry_for(Finding { diagnosis, trial, faults, reruns, .. }: &Finding) -> Option<Accepted> {
+    if let Some(entry) = Accepted::of_broadcast(diagnosis) {
+        return Some(entry);
+    }
     let input = diagnosis.input?;
-    let place = TrialLog::new(trial).place_for(input);
-    let call = failed_call(trial, input, faults);
+    let log = TrialLog::new(trial);
+    let place = log.place_for(input);
+    let call = failed_call(trial, &log, input, faults);
     Accepted::of(diagnosis, FailurePoint { place, call }, faults)
         .filter(|_| is_acceptable(diagnosis.violation) && reruns.reproduced > 0)
 }
@@ -30,7 +34,7 @@ pub fn rows(test: &Settings, results: &Results) -> Vec<Row> {
     for (index, entry) in test.accepted.iter().enumerate() {
         if let Some(calls) = results.accepted.calls_of(index) {
             rows.push(("accepted", entry.to_string()));
-            if !entry.names_call() && !calls.is_empty() {
+            if entry.lacks_call() && !calls.is_empty() {
                 let calls = Vec::from_iter(calls.iter().map(|call| format!("{call:?}"))).join(", ");
                 let text = format!(
                     "this entry has no `call`, so it can hide another bug; it has covered failures \
@@ -44,4 +48,22 @@ pub fn rows(test: &Settings, results: &Results) -> Vec<Row> {
         }
     }
     rows
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    #[test]
+    fn an_entry_with_a_place_also_names_the_call() {
+        let trials = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus/trials");
+        for (name, call) in [("other-call", "GET /customers/*"), ("outage", "connect to api")] {
+            let path = trials.join(format!("accepted-{name}-buggy.trials"));
+            let entry = crate::judge_recording(&path).unwrap().entry.unwrap();
+            assert!(
+                entry.contains("place = ") && entry.contains(&format!("call = {call:?}")),
+                "{entry}"
+            );
+        }
+    }
 }

@@ -8,7 +8,7 @@ use crate::call::{Call, CallError};
 use crate::claim::Kind;
 use crate::code::{FailurePoint, TrialLog};
 use crate::coverage::{Example, round_at};
-use crate::diagnosis::affected_inputs;
+use crate::diagnosis::{Cause, affected_inputs};
 use crate::fault::{Class, Fault, main_fault};
 use crate::spec::Accepted;
 use crate::trial::Finished;
@@ -77,8 +77,20 @@ fn failures_for<'a>(trial: &'a Finished, input: usize, faults: &[Fault]) -> Vec<
     Vec::from_iter(others.min_by_key(|call| call.has_tokens()))
 }
 
+/// Returns whether the log shows that an input has failed in other code than a call for another.
+fn has_other_callers(log: &TrialLog<'_>, input: usize, call: &Call) -> bool {
+    let other = call.inputs.first().filter(|_| !call.inputs.contains(&input));
+    let callers = other.and_then(|other| log.callers_for(*other).zip(log.callers_for(input)));
+    callers.is_some_and(|(of_call, of_input)| of_call != of_input)
+}
+
 /// Returns the call that has failed for an input, or else the one at which a fault has fired.
-pub fn failed_call(trial: &Finished, input: usize, faults: &[Fault]) -> Option<String> {
+pub fn failed_call(
+    trial: &Finished,
+    log: &TrialLog<'_>,
+    input: usize,
+    faults: &[Fault],
+) -> Option<String> {
     let points = main_fault(faults).into_iter().chain(faults);
     let points = Vec::from_iter(points.filter_map(|fault| fault.call.as_ref()));
     let Some(first) = points.first() else {
@@ -95,6 +107,10 @@ pub fn failed_call(trial: &Finished, input: usize, faults: &[Fault]) -> Option<S
     // An outage begins at one call, and then fails the others too.
     let has_outage = faults.iter().any(|fault| fault.action.class() == Class::Outages);
     Some(match failures.first() {
+        // Without a connection, the test does not see which call the application has tried.
+        Some(other) if has_outage && has_other_callers(log, input, other) => {
+            format!("connect to {}", other.operation.dependency)
+        }
         Some(other) if has_outage && hit.is_none() => other.operation.to_string(),
         _ => hit.unwrap_or(first).operation.clone(),
     })
@@ -113,7 +129,7 @@ impl Acceptance {
         let Violation::Claim(kind) = violation else { return acceptance };
         if !is_acceptable(violation)
             || !judgment.forbidden.is_empty()
-            || !accepted.iter().any(|entry| entry.matches_faults(&faults))
+            || !accepted.iter().any(|entry| entry.applies_to(kind, &faults))
         {
             return acceptance;
         }
@@ -125,7 +141,7 @@ impl Acceptance {
         };
         let points = Vec::from_iter(affected.iter().map(|affected| FailurePoint {
             place: log.place_for(affected.input),
-            call: failed_call(trial, affected.input, &faults_at(affected.at)),
+            call: failed_call(trial, &log, affected.input, &faults_at(affected.at)),
         }));
         let all = affected.iter().zip(&points);
         for (affected, FailurePoint { place, call }) in all.clone() {
@@ -136,10 +152,21 @@ impl Acceptance {
                     && other.cause == affected.cause
                     && may_be_same_call
             });
-            let place = place.clone().or_else(|| alike.find_map(|(_, point)| point.place.clone()));
+            // Nothing links an unexplained failure to that error if its own call has succeeded.
+            let mut successes = trial
+                .history
+                .calls_of(affected.input)
+                .filter(|own| own.has_effect() && own.failure.is_none());
+            let is_unrelated = affected.cause == Cause::Unknown
+                && successes.any(|own| call.as_ref().is_some_and(|call| own.is_named(call)));
+            let borrowed = alike.find_map(|(_, point)| point.place.clone());
+            let place = place.clone().or(borrowed.filter(|_| !is_unrelated));
             let point = FailurePoint { place, call: call.clone() };
             let faults = faults_at(affected.at);
-            match accepted.iter().position(|entry| entry.matches(affected, &point, &faults)) {
+            let is_match = |entry: &Accepted| {
+                entry.applies_to(kind, &faults) && entry.matches(affected, &point)
+            };
+            match accepted.iter().position(is_match) {
                 Some(index) => acceptance.entries.0.entry(index).or_default().extend(point.call),
                 None => _ = acceptance.other_input.get_or_insert(affected.input),
             }

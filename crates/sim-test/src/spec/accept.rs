@@ -7,9 +7,11 @@ use serde::{Deserialize, Serialize, Serializer};
 use strum::VariantArray as _;
 
 use super::{cause_hint, one_or_many, skippable_names};
+use crate::claim::Kind;
 use crate::code::{FailurePoint, Place};
 use crate::diagnosis::{AffectedInput, Cause, Diagnosis};
 use crate::fault::{Action, Class, Fault, main_fault};
+use crate::verdict::Violation;
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -23,8 +25,8 @@ pub struct Accepted {
     output: Vec<String>,
     /// The calls that may have failed, such as `INSERT payments`. Without any, all may have.
     call: Option<Calls>,
-    /// Kinds or classes of faults.
-    #[serde(deserialize_with = "one_or_many")]
+    /// Kinds or classes of faults. Only an entry for a broadcast has none.
+    #[serde(default, deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     fault: Vec<String>,
     #[serde(default)]
     reason: String,
@@ -76,6 +78,23 @@ impl Accepted {
         })
     }
 
+    /// Returns the entry for the duplicates of instances that each get every record.
+    pub fn of_broadcast(diagnosis: &Diagnosis) -> Option<Accepted> {
+        let is_duplicate = diagnosis.violation == Violation::Claim(Kind::Duplicated);
+        (is_duplicate && diagnosis.cause == Cause::UnstableGroupId).then(|| Accepted {
+            cause: vec![diagnosis.cause.id().into()],
+            output: diagnosis.outputs.clone(),
+            place: None,
+            call: None,
+            fault: Vec::new(),
+            reason: String::new(),
+        })
+    }
+
+    fn is_broadcast(&self) -> bool {
+        self.fault.is_empty() && self.cause == [Cause::UnstableGroupId.id()]
+    }
+
     pub(super) fn check(&self) -> Result<(), InvalidEntry> {
         let mut causes = skippable_names().causes;
         causes.push(Cause::Unknown.id());
@@ -87,7 +106,7 @@ impl Accepted {
             Err(InvalidEntry::NoCause)
         } else if let Some(name) = self.fault.iter().find(|name| !faults.contains(&name.as_str())) {
             Err(InvalidEntry::Fault { name: name.clone(), hint: suggestion(name, &faults) })
-        } else if self.fault.is_empty() {
+        } else if self.fault.is_empty() && !self.is_broadcast() {
             Err(InvalidEntry::NoFault)
         } else if self.reason.trim().is_empty() {
             Err(InvalidEntry::NoReason)
@@ -96,15 +115,18 @@ impl Accepted {
         }
     }
 
-    pub fn matches_faults(&self, faults: &[Fault]) -> bool {
+    pub fn applies_to(&self, kind: Kind, faults: &[Fault]) -> bool {
+        if self.is_broadcast() {
+            return kind == Kind::Duplicated;
+        }
         faults.iter().any(|fault| {
             let names = [fault.action.name(), fault.action.class().name()];
             self.fault.iter().any(|name| names.contains(&name.as_str()))
         })
     }
 
-    pub const fn names_call(&self) -> bool {
-        self.call.is_some()
+    pub fn lacks_call(&self) -> bool {
+        self.call.is_none() && !self.is_broadcast()
     }
 
     fn matches_call(&self, affected: &AffectedInput, failed: Option<&String>) -> bool {
@@ -119,15 +141,10 @@ impl Accepted {
     }
 
     /// An entry without a place matches only a failure without one.
-    pub fn matches(
-        &self,
-        affected: &AffectedInput,
-        point: &FailurePoint,
-        faults: &[Fault],
-    ) -> bool {
+    pub fn matches(&self, affected: &AffectedInput, point: &FailurePoint) -> bool {
         let is_same_place = match (&self.place, &point.place) {
             (Some(given), Some(place)) => *given == place.file || *given == place.to_string(),
-            (given, place) => given.is_none() && place.is_none(),
+            (given, place) => given.is_none() && (place.is_none() || self.is_broadcast()),
         };
         let has_outputs = self.output.is_empty()
             || affected.outputs.iter().all(|output| self.output.contains(output));
@@ -135,7 +152,6 @@ impl Accepted {
             && has_outputs
             && is_same_place
             && self.matches_call(affected, point.call.as_ref())
-            && self.matches_faults(faults)
     }
 
     pub fn to_toml(&self) -> String {
@@ -150,6 +166,9 @@ impl Display for Accepted {
         for place in self.place.iter().chain(&calls) {
             write!(f, " at {}", place.escape_debug())?;
         }
+        if self.is_broadcast() {
+            return f.write_str(", as a broadcast");
+        }
         write!(f, " after {}", self.fault.join(" or "))
     }
 }
@@ -157,6 +176,17 @@ impl Display for Accepted {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_duplicates_of_a_broadcast_need_no_fault() {
+        let entry = |cause: &str| -> Accepted {
+            toml::from_str(&format!("cause = {cause}\nreason = 'intended'")).unwrap()
+        };
+        let broadcast = entry("'unstable-group-id'");
+        assert!(broadcast.check().is_ok() && broadcast.applies_to(Kind::Duplicated, &[]));
+        assert!(!broadcast.applies_to(Kind::Lost, &[]));
+        assert!(entry("['unstable-group-id', 'swallowed-error']").check().is_err());
+    }
 
     #[test]
     fn a_recording_has_no_call_or_one_or_several() {

@@ -58,7 +58,7 @@ struct Lines {
     last: VecDeque<Line>,
 }
 
-/// The first and the last lines that a command printed, and the errors between them, with their times.
+/// The first and the last lines of a command, and the errors between them, with their times.
 #[derive(Clone, Default)]
 pub struct Log {
     lines: Arc<Mutex<Lines>>,

@@ -38,7 +38,8 @@ fn formats(count: usize) -> Vec<String> {
     let cause = json!({"message": "no DB_URL"});
     let lines = [
         // Quarkus, Log4j's JsonLayout and Logback's JsonEncoder
-        json!({"level": "ERROR", "exception": {"frames": frames, "causedBy": {"exception": cause}}}),
+        json!({"level": "ERROR", "exception": {"frames": frames,
+            "causedBy": {"exception": cause}}}),
         json!({"level": "ERROR", "thrown": {"extendedStackTrace": frames, "cause": cause},
             "source": {"class": "shop.Main", "method": "log", "line": 3}}),
         json!({"level": "ERROR", "throwable": {"cause": cause,

@@ -108,14 +108,19 @@ fn accept() -> Table {
             "The topics, tables or routes that may be affected, as the report names them [default: \
              all].",
         )
-        .key("call", string(), "The call that the fault hits, such as `INSERT payments`.")
+        .key(
+            "call",
+            strings(),
+            "The call that has failed, such as `INSERT payments`, or several [default: any].",
+        )
         .key(
             "fault",
             strings(),
-            "One or more faults or classes of faults. `sim describe --kind fault` lists them.",
+            "One or more faults or classes of faults. `sim describe --kind fault` lists them. \
+             Only an entry for a broadcast has none.",
         )
         .key("reason", string(), "Why you tolerate it. It must not be empty.")
-        .required(&["cause", "fault", "reason"])
+        .required(&["cause", "reason"])
 }
 
 fn containers() -> Table {
