@@ -217,7 +217,10 @@ impl RuleRows {
             ));
             rows.problems.extend(super::invariants::bad_rows(bad));
             rows.problems.push(("fix", fix));
-            rows.explain_end = matches!(&trial.end, End::Stalled(reason) if reason.id == ReasonId::InvariantNotConfirmed);
+            rows.explain_end = matches!(
+                &trial.end,
+                End::Stalled(reason) if reason.id == ReasonId::InvariantNotConfirmed
+            );
         }
         // A run that has ended early lacks data for that reason.
         if trial.end != End::Settled {
