@@ -61,3 +61,9 @@ fn a_hang_has_a_place_unless_the_probe_ends_it() {
     let blocked = format!("{}, where a thread is blocked", place_of("time.sleep"));
     expect(replay(&directory, "hangs", probe), 1, &blocked);
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_probe_follows_a_redirect() {
+    expect(replay(&project("redirect"), "stops", "liveness = 'GET /moved'"), 0, "held");
+}

@@ -7,6 +7,8 @@ mod clock;
 #[cfg(target_os = "linux")]
 mod commands;
 #[cfg(target_os = "linux")]
+mod deployment;
+#[cfg(target_os = "linux")]
 mod findings;
 #[cfg(target_os = "linux")]
 mod fixtures;

@@ -25,7 +25,11 @@ has_failed = threading.Event()
 
 class Health(BaseHTTPRequestHandler):
     def do_GET(self):
-        self.send_response(503 if mode == "stops" and has_failed.is_set() else 200)
+        if self.path == "/moved":
+            self.send_response(308)
+            self.send_header("Location", f"http://{self.headers['Host']}/health")
+        else:
+            self.send_response(503 if mode == "stops" and has_failed.is_set() else 200)
         self.end_headers()
 
 

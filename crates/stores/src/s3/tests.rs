@@ -137,9 +137,8 @@ fn buckets_are_listed_in_pages() {
     let mut body = |line| String::from_utf8(send(buckets, line, &[], "").body).unwrap();
     body("PUT /a");
     body("PUT /b");
-    assert!(
-        body("GET /?max-buckets=1").contains("a</Name></Bucket></Buckets><ContinuationToken>YQ<")
-    );
+    let first = body("GET /?max-buckets=1");
+    assert!(first.contains("a</Name></Bucket></Buckets><ContinuationToken>YQ<"), "{first}");
     let last = body("GET /?max-buckets=1&continuation-token=YQ");
     assert!(last.contains("<Buckets><Bucket><Name>b</Name></Bucket></Buckets></"), "{last}");
 }

@@ -30,9 +30,9 @@ faults! {
     EmptyHeader: "The inputs have an unknown header with an empty value.";
     CommittedTransactions:
         "Inputs are written in transactions, whose markers leave gaps in the offsets.";
-    Terminate: "An instance gets SIGTERM, and SIGKILL after a grace period of 30 s.",
-        "For a SIGTERM at a particular request without load, that period is 10 s. The key \
-         `seconds` changes it.";
+    Terminate: "An instance gets SIGTERM, and SIGKILL after `grace-period`, or else 30 s.",
+        "For a SIGTERM at a particular request without load, the default is 10 s. The key \
+         `seconds` changes the default.";
     Join: "A second instance starts, if the application joins a group.";
     RollingReplacement:
         "A new instance starts, works beside the old one, and the old one gets SIGTERM.",

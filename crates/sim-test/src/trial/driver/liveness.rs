@@ -22,6 +22,8 @@ const FAILURE_THRESHOLD: u32 = 3;
 /// The period until the first success, and the time that an instance has for that.
 const START_PERIOD: Duration = Duration::from_millis(500);
 const START_TIME: Duration = Duration::from_mins(2);
+/// The time between two looks at a request without a response.
+const RESPONSE_PERIOD: Duration = Duration::from_millis(200);
 const MAX_RESPONSE: u64 = 64 << 10;
 /// A kubelet fails a probe at its tenth redirect.
 const MAX_REQUESTS: u32 = 10;
@@ -165,6 +167,8 @@ pub struct Prober {
     /// The processes of which an instance has passed.
     passed: BTreeSet<String>,
     last_failure: Option<ProbeFailure>,
+    /// The next poll is due then. Skipping further would make the probes minutes apart.
+    pub deadline: Option<Instant>,
 }
 
 impl Prober {
@@ -218,6 +222,10 @@ impl Prober {
                 events.push(Event::ProbeFailed { instance, reason: failure.to_string() });
             }
         }
+        let due = |target: &Target| {
+            target.request.as_ref().map_or(target.next, |_| now + RESPONSE_PERIOD)
+        };
+        self.deadline = self.targets.values().map(due).min();
         events
     }
 }

@@ -140,6 +140,7 @@ impl Driver<'_> {
         let before = self.progress();
         let wait = self.trial.wait();
         let mut until = deadline.min(self.source.deadline().unwrap_or(deadline));
+        until = until.min(self.prober.deadline.take().unwrap_or(until));
         if let Some(steps) = &self.steps {
             let soon = (!steps.finished.is_empty()).then_some(started + POLL_INTERVAL);
             until = steps.deadline().into_iter().chain(soon).fold(until, Instant::min);

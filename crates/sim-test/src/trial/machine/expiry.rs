@@ -72,6 +72,7 @@ impl App<'_> {
         let mut owners =
             self.timeouts.transactions.iter().filter_map(|id| self.supervisor.find(id));
         (self.status.cluster.awaits_timeout && exits.is_none_or(|exits| exits.first == exits.last))
+            || self.is_in_grace_period()
             || owners.any(|owner| exits.is_none_or(|exits| owner.stopped_at <= exits.first))
     }
 

@@ -300,6 +300,12 @@ impl<'a> App<'a> {
         }
     }
 
+    /// Returns whether an instance uses a grace period that the user has stated, however long.
+    pub fn is_in_grace_period(&self) -> bool {
+        let mut stopping = self.supervisor.alive().filter(|instance| instance.kill_at.is_some());
+        stopping.any(|instance| self.test.grace_period(instance.id.process()).is_some())
+    }
+
     pub fn on_failed_probe(&mut self, id: &Instance, reason: String) {
         if self.supervisor.serving().any(|instance| instance.id == *id) {
             self.add_event(id, EventKind::ProbeFailed(reason));
