@@ -30,6 +30,8 @@ pub struct Table {
 pub struct Draft {
     /// The comments at the top.
     pub notes: Vec<String>,
+    /// What the test lacks of a Compose project. These have only names, so nothing is hidden.
+    pub omissions: Vec<String>,
     pub test: Table,
     pub tables: Vec<Table>,
     /// The content of each further file by its path.
@@ -134,6 +136,7 @@ impl Draft {
     /// `hide` removes the secrets from a comment.
     pub fn text(&self, hide: &dyn Fn(&str) -> String) -> String {
         let mut text: String = self.notes.iter().map(|note| comment_lines(&hide(note))).collect();
+        text.extend(self.omissions.iter().map(|part| comment_lines(&format!("Left out: {part}."))));
         text.extend(["\n[test]\n", &self.test.text(hide)]);
         for table in &self.tables {
             text.extend(["\n", &table.header, "\n", &table.text(hide)]);

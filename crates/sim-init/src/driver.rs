@@ -17,6 +17,7 @@ use crate::error::Error;
 use crate::hints::spring::Spring;
 use crate::options::Options;
 use crate::planner::Planner;
+use crate::progress::with_progress;
 use crate::setup::Context;
 use crate::text::inert;
 use crate::{scan, secrets};
@@ -127,16 +128,16 @@ fn explore(
         let path = scratch.0.join("draft.toml");
         save(&path, &draft.text(&str::to_owned), &draft)?;
         let activity = format!("waiting for the outputs of {title}");
-        let console = Console { progress: &|_| (console.progress)(&activity), ..*console };
+        let in_run = Console { progress: &|_| (console.progress)(&activity), ..*console };
         let test = Test::with_options(Some(&path), Spec::default(), SearchOptions::default());
         // Even SIGKILL then leaves no secret, and a directory only if the run needs other files.
         let _ = fs::remove_file(&path).and_then(|()| fs::remove_dir(&scratch.0));
-        let goes_on = match test.map_err(Into::into).and_then(|test| first_run(&test, &console)) {
+        let goes_on = match test.map_err(Into::into).and_then(|test| first_run(&test, &in_run)) {
             Ok(found) => {
                 starts += found.starts;
                 found.run.log.iter().for_each(|note| (console.detail)(&note.message));
                 (console.line)(&format!("{title}: {}", describe(&found.run)));
-                planner.observe(found)
+                with_progress(console, "preparing the next run", || planner.observe(found))?
             }
             Err(error) => {
                 let line = format!("{title}: {error}");
@@ -167,8 +168,10 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
         .then(|| Project::new(Model::read()?, &options.compose, &current))
         .transpose()?;
     let project = project.as_ref();
-    (console.progress)("reading the repository");
-    let repository = &scan::read(&current, &options.command);
+    given.warnings().for_each(|warning| (console.line)(&warning));
+    let is_interrupted = console.is_interrupted;
+    let read = || scan::read(&current, &options.command, is_interrupted);
+    let repository = &with_progress(console, "reading the repository", read)?;
     let spring =
         &Spring::read(repository, &[&options.command[..], &options.env].concat().join(" "));
     let inherited = &if options.has_images() {
@@ -177,7 +180,11 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
         let names = std::env::vars_os().filter_map(|variable| variable.0.into_string().ok());
         names.chain(given.file_variable_names().cloned()).collect()
     };
-    let secrets = secrets::in_repository(repository);
+    let mut secrets = with_progress(console, "finding the secrets to hide", || {
+        secrets::in_repository(repository)
+    })?;
+    // A default login is often the name of its service.
+    project.into_iter().flat_map(Project::service_names).for_each(|name| secrets.allow(name));
     let hide = |text: &str| inert(&secrets.hide(&given.redact(text)));
     let console = Console {
         progress: &|text| (console.progress)(&hide(text)),
@@ -185,7 +192,9 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
         detail: &|text| (console.detail)(&format!("  {}", hide(text))),
         ..*console
     };
-    let mut planner = Planner::new(Context { options, repository, spring, inherited, project });
+    let context = Context { options, repository, spring, inherited, project };
+    let activity = format!("looking for inputs and settings in {} files", repository.files.len());
+    let mut planner = with_progress(&console, &activity, || Planner::new(context))?;
     let starts = explore(&mut planner, &current, &console)?;
     let Spec { command, env, input_http, value, key, header, reset, .. } =
         given.spec_without_secrets();
@@ -202,6 +211,9 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
             .push("Secrets are not saved. Set the variable of each {env:NAME} first.".into());
     }
     let text = draft.text(&hide);
+    if is_interrupted() {
+        return Err(FirstRunError::Interrupted.into());
+    }
     save(path, &text, &draft)?;
     let disabled_key = draft.disabled_key();
     let other_files = draft.files.into_keys().collect();

@@ -18,6 +18,7 @@ mod input;
 mod log;
 mod options;
 mod planner;
+mod progress;
 mod repository;
 mod scan;
 mod secrets;

@@ -2,7 +2,7 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use crate::text::{is_listed, regex};
+use crate::text::{contains_any, is_listed, regex};
 
 pub const CODE: &str = "java kt scala cs go py js mjs cjs ts rs rb php";
 pub const BUILD_FILES: &str = "pom.xml build.gradle build.gradle.kts go.mod package.json \
@@ -15,17 +15,41 @@ pub struct File {
     pub text: String,
     /// The number of directories from the application up to one that contains the file.
     pub distance: usize,
+    is_test: bool,
+}
+
+/// Removes the comments that start a line or follow a space. `mark` is their first character.
+fn without_comments(text: &str, mark: char) -> String {
+    let mut code = String::new();
+    let mut copied = 0;
+    for (at, _) in text.match_indices(mark) {
+        if at < copied || text[..at].ends_with(|last: char| !last.is_ascii_whitespace()) {
+            continue;
+        }
+        let rest = &text[at..];
+        let length = if mark == '#' || rest.starts_with("//") {
+            rest.find('\n').or(Some(rest.len()))
+        } else {
+            rest.strip_prefix("/*").and_then(|inside| Some(inside.find("*/")? + "/**/".len()))
+        };
+        if let Some(length) = length {
+            code.push_str(&text[copied..at]);
+            copied = at + length;
+        }
+    }
+    code + &text[copied..]
 }
 
 impl File {
     pub fn new(path: PathBuf, text: &str, distance: usize) -> File {
         let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
-        let mut file = File { path, text, distance };
+        let test = regex!(r"(^|/)(_*tests?_*/|test_)|[._](test|spec)\.");
+        let is_test = test.is_match(&path.to_string_lossy());
+        let mut file = File { path, text, distance, is_test };
         if file.has_extension("py rb") {
-            file.text = regex!(r"(?m)(^|\s)#.*").replace_all(&file.text, "$1").into();
+            file.text = without_comments(&file.text, '#');
         } else if file.has_extension(CODE) {
-            let comment = regex!(r"(^|\s)/(?:/.*|\*(?s:.*?)\*/)");
-            file.text = comment.replace_all(&file.text, "$1").into();
+            file.text = without_comments(&file.text, '/');
         }
         file
     }
@@ -50,8 +74,8 @@ impl File {
         self.name().rsplit_once('.').is_some_and(|parts| is_listed(list, parts.1))
     }
 
-    pub fn is_test(&self) -> bool {
-        regex!(r"(^|/)(_*tests?_*/|test_)|[._](test|spec)\.").is_match(&self.location())
+    pub const fn is_test(&self) -> bool {
+        self.is_test
     }
 }
 
@@ -67,20 +91,36 @@ pub struct Repository {
     pub home: PathBuf,
     /// The names of that directory, and of the programs in the command.
     pub names: Vec<String>,
+    pub is_interrupted: Option<fn() -> bool>,
 }
 
 impl Repository {
+    /// Returns whether a search should go on. After an interruption, its result is not used.
+    pub fn is_searchable(&self) -> bool {
+        !self.is_interrupted.is_some_and(|is_interrupted| is_interrupted())
+    }
+
+    pub fn all_files(&self) -> impl Iterator<Item = &File> {
+        self.files.iter().take_while(|_| self.is_searchable())
+    }
+
     pub fn with_extension(&self, list: &str) -> impl Iterator<Item = &File> {
-        self.files.iter().filter(|file| file.has_extension(list))
+        self.all_files().filter(|file| file.has_extension(list))
     }
 
     /// Returns the application's own files, without its tests.
     pub fn own_files(&self) -> impl Iterator<Item = &File> {
-        self.files.iter().filter(|file| file.distance == 0 && !file.is_test())
+        self.all_files().filter(|file| file.distance == 0 && !file.is_test())
     }
 
     pub fn own_code(&self) -> impl Iterator<Item = &File> {
         self.own_files().filter(|file| file.has_extension(CODE))
+    }
+
+    /// Returns the application's code that has one of these words. A regular expression takes far
+    /// longer to reject a file.
+    pub fn code_with(&self, list: &str) -> impl Iterator<Item = &File> {
+        self.own_code().filter(|file| contains_any(&file.text, list))
     }
 
     /// Returns whether the application's code or build file has one of these texts.

@@ -65,7 +65,7 @@ fn home<'a>(current: &'a Path, programs: &'a [PathBuf], paths: &'a [PathBuf]) ->
     enclosing.or(named).unwrap_or(current)
 }
 
-pub fn read(current: &Path, command: &[String]) -> Repository {
+pub fn read(current: &Path, command: &[String], is_interrupted: fn() -> bool) -> Repository {
     let root = current.ancestors().find(|parent| parent.join(".git").exists()).unwrap_or(current);
     let mut paths = list(current);
     if root != current {
@@ -90,7 +90,7 @@ pub fn read(current: &Path, command: &[String]) -> Repository {
     let mut files = Vec::new();
     let mut ignored = Vec::new();
     let mut total_bytes = 0;
-    for path in paths {
+    for path in paths.into_iter().take_while(|_| !is_interrupted()) {
         let distance = distance(&path, &home);
         // Of other applications, only a few files are of use.
         let limit = if distance == 0 { MAX_TOTAL_BYTES } else { MAX_TOTAL_BYTES / 3 };
@@ -114,5 +114,6 @@ pub fn read(current: &Path, command: &[String]) -> Repository {
         current: current.into(),
         home: relative(&home, current),
         names: distinct(names),
+        is_interrupted: Some(is_interrupted),
     }
 }

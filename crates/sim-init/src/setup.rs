@@ -12,7 +12,8 @@ use crate::hints::spring::Spring;
 use crate::log::Log;
 use crate::options::Options;
 use crate::repository::Repository;
-use crate::syntax::Settings;
+use crate::secrets::REPLACED;
+use crate::syntax::{Settings, unchanged};
 use crate::text::{capture, distinct, has_word, is_listed, letters, regex};
 
 const CONFIG_STUB: &str = "config-server";
@@ -48,6 +49,8 @@ impl Response {
 pub struct Setup<'a> {
     context: Context<'a>,
     documented: Settings,
+    /// The same variables as the repository has them, with their secrets.
+    originals: Settings,
     variables: Settings,
     /// The possible contents of each store by its key. The first is in use.
     stores: BTreeMap<&'static str, VecDeque<Option<Script>>>,
@@ -97,6 +100,7 @@ impl<'a> Setup<'a> {
         let mut setup = Setup {
             context,
             documented: environment::documented(repository),
+            originals: environment::declared(repository, unchanged),
             variables: spring.standalone_variables(repository),
             stores: BTreeMap::new(),
             expected_stores: Vec::new(),
@@ -199,7 +203,8 @@ impl<'a> Setup<'a> {
         self.stores.insert(key, contents.into());
         // The test's own DATABASE_URL would replace a default that names a driver.
         let url = regex!(r"\b((?:postgresql|mysql)\+\w+)://");
-        let scheme = repository.own_code().find_map(|file| capture(url, &file.text));
+        let mut files = repository.code_with("postgresql+ mysql+");
+        let scheme = files.find_map(|file| capture(url, &file.text));
         if let Some(scheme) = scheme.filter(|scheme| scheme.starts_with(key))
             && repository.uses(&["DATABASE_URL", "database_url"])
             && self.context.project.is_none()
@@ -392,7 +397,11 @@ impl<'a> Setup<'a> {
             values.write(draft, &path_for("private"), &self.context.options.env_file);
         }
         for (name, value) in &self.variables {
-            draft.table(ENV).set(name, value.as_str());
+            let line = draft.table(ENV).set(name, value.as_str());
+            let original = self.originals.get(name).filter(|original| !original.is_empty());
+            if original.is_some_and(|original| original != value) {
+                line.comment(REPLACED);
+            }
         }
         if !self.balanced_services.is_empty() {
             let instances = self.balanced_services.iter().map(|name| {

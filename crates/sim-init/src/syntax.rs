@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use saphyr_parser::{Event, Parser};
+use seedlog_dotenv::{Dialect, Expander, entries};
 use serde_json::{Map, Value};
 
 use crate::text::{capture, group, regex};
@@ -79,15 +80,36 @@ fn mapping(keys_and_values: &[Value]) -> Value {
 
 /// Returns the assignments of a properties file.
 pub fn properties(text: &str) -> Settings {
-    variables(&text.replace("\\\n", ""))
-}
-
-/// Returns the assignments of a `.env` file.
-pub fn variables(text: &str) -> Settings {
+    let text = &text.replace("\\\n", "");
     let mut settings = Settings::new();
-    for line in regex!(r"(?m)^[ \t]*(?:export )?([\w.\[\]-]+)[ \t]*[=:](.*)").captures_iter(text) {
+    for line in regex!(r"(?m)^[ \t]*([\w.\[\]-]+)[ \t]*[=:](.*)").captures_iter(text) {
         let value = capture(regex!(r#"^\s*(?:"(.*)"|'(.*)'|#.*|(.*?)(?: #|$))"#), group(&line, 2));
         settings.insert(line[1].into(), value.unwrap_or("").trim().into());
+    }
+    settings
+}
+
+/// Returns what stands for a value. It gets the name of the variable and that value.
+pub type Filter = fn(&str, &str) -> String;
+
+pub fn unchanged(_name: &str, value: &str) -> String {
+    value.into()
+}
+
+/// Returns the assignments of a `.env` file. A reference is to `known`, or else to an earlier line.
+/// It gets the result of `filter`, so that a secret cannot reach another variable.
+pub fn variables(text: &str, dialect: Dialect, known: &Settings, filter: Filter) -> Settings {
+    let mut expander = Expander::new(dialect);
+    let mut settings = Settings::new();
+    for entry in entries(text) {
+        let lookup = |name: &str| {
+            let other = known.get(name).filter(|_| name != entry.name);
+            other.or(settings.get(name)).cloned().into()
+        };
+        if let Some(value) = expander.value(&entry, &lookup) {
+            let value = filter(&entry.name, &value.text);
+            settings.insert(entry.name, value);
+        }
     }
     settings
 }
@@ -120,7 +142,7 @@ pub fn flatten(document: &Value) -> Settings {
     settings
 }
 
-/// Replaces each `${NAME}`, `${NAME:default}` and `${NAME:-default}`.
+/// Replaces Spring's `${NAME}` and `${NAME:default}`.
 pub fn expand(text: &str, lookup: impl Fn(&str) -> Option<String>) -> String {
     let reference = regex!(r"\$\{([\w.-]+)(?::?\?[^{}]*|:-?([^{}]*))?\}");
     let expanded = reference.replace_all(text, |found: &regex_lite::Captures<'_>| {

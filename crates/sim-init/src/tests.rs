@@ -218,6 +218,32 @@ fn variables_come_without_their_secrets() {
 }
 
 #[test]
+fn a_variable_file_can_have_several_lines_and_references() {
+    let file = "== .env\nA=\"1\nB=2\"\nC=${UNSET-all}\nSECRET=hunter22\nD=${SECRET}\nE=${D}";
+    let variables = documented(&repository(file));
+    assert_eq!(Vec::from_iter(variables.values()), ["1\nB=2", "all", "test", "test", "test"]);
+    assert_eq!(secrets::with_references("KEY='a\nmadeUp='\nB="), "KEY={env:KEY}\nB=\n");
+}
+
+#[test]
+fn a_changed_variable_has_a_comment() {
+    let options = &Options::default();
+    let repository = &repository(&format!("{COMPOSE}== app.py\nread(COPY, MODE)"));
+    let spring = &Spring::default();
+    let inherited = &BTreeSet::new();
+    let planner = Planner::new(Context { options, repository, spring, inherited, project: None });
+    let text = planner.next_draft(&str::to_owned).text(&str::to_owned);
+    assert!(text.ends_with("{env:NAME}.\nCOPY = \"test\"\nMODE = \"quick\"\n"), "{text}");
+}
+
+#[test]
+fn code_has_no_comments() {
+    let code = |name: &str, text| File::new(name.into(), text, 0).text;
+    assert_eq!(code("a.py", "# a\nb = '#' # c # d\ne"), "\nb = '#' \ne");
+    assert_eq!(code("a.go", "a / b /* c\n // */ 'http://d' // e"), "a / b  'http://d' ");
+}
+
+#[test]
 fn merged_keys_of_yaml_do_not_override_others() {
     let text = "a: &a {x: 1, y: 1}\nb: &b {y: 2, z: 2}\nc:\n  x: 3\n  <<: [*a, *b]\n";
     assert_eq!(documents(text)[0]["c"], serde_json::json!({"x": 3, "y": 1, "z": 2}));

@@ -36,8 +36,16 @@ pub fn capture<'a>(regex: &Regex, text: &'a str) -> Option<&'a str> {
 
 /// Returns the words of a name in lower case.
 pub fn words(name: &str) -> Vec<String> {
-    let found = regex!("[A-Z]+[a-z0-9]*|[a-z0-9]+").find_iter(name);
-    found.map(|word| word.as_str().to_lowercase()).collect()
+    let mut words = Vec::new();
+    let mut rest = name;
+    while let Some(start) = rest.find(|next: char| next.is_ascii_alphanumeric()) {
+        let word = &rest[start..];
+        rest = word
+            .trim_start_matches(|next: char| next.is_ascii_uppercase())
+            .trim_start_matches(|next: char| next.is_ascii_lowercase() || next.is_ascii_digit());
+        words.push(word[..word.len() - rest.len()].to_ascii_lowercase());
+    }
+    words
 }
 
 /// Returns the form of a name that is equal in camel case, snake case and kebab case.

@@ -13,14 +13,16 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use self::infrastructure::Role;
-use self::model::Volume;
 pub use self::model::{ComposeError, Model};
+use self::model::{SecretMount, Volume};
 pub use self::values::Values;
 use crate::draft::{Draft, HOSTS, Table};
 use crate::text::regex;
 
 const COMPLETED: &str = "service_completed_successfully";
 const INIT_DIRECTORY: &str = "/docker-entrypoint-initdb.d";
+const SECRETS_DIRECTORY: &str = "/run/secrets";
+const DEFAULT_GRACE_PERIOD: &str = "10s";
 /// The keys of a service that have no effect on a test.
 const HARMLESS_KEYS: [&str; 8] =
     ["build", "expose", "labels", "logging", "ports", "profiles", "pull_policy", "restart"];
@@ -100,6 +102,10 @@ impl Project {
         }
     }
 
+    pub fn service_names(&self) -> impl Iterator<Item = &String> {
+        self.model.services.keys()
+    }
+
     fn running(&self) -> impl Iterator<Item = &String> {
         self.chosen.iter().chain(&self.jobs)
     }
@@ -157,6 +163,14 @@ impl Project {
         }
     }
 
+    /// Returns the value of `volume` for a secret. Reports hide only those in the usual directory.
+    fn secret(&self, SecretMount { source, target }: &SecretMount) -> Option<String> {
+        let file = self.model.secrets.get(source)?.file.as_ref()?;
+        let target = Path::new(SECRETS_DIRECTORY).join(target.as_ref().unwrap_or(source));
+        let is_usable = Path::new(file).is_file() && target.starts_with(SECRETS_DIRECTORY);
+        is_usable.then(|| format!("{}:{}", self.relative(file), target.display()))
+    }
+
     fn write_service(&self, draft: &mut Draft, name: &str, key: &str, values: &mut Values<'_>) {
         let service = &self.model.services[name];
         let mut table = Table::new(&format!("[[test.{key}]]"));
@@ -166,29 +180,42 @@ impl Project {
         if service.other.contains_key("build") {
             image.comment(format!("After a change, run `docker compose build {name}`."));
         }
-        match service.entrypoint.as_deref().map(|words| command_words(words, values)) {
-            Some(words) if words.is_empty() => table.set("entrypoint", ""),
-            words => table.set_list("entrypoint", &words.unwrap_or_default()),
-        };
+        let entrypoint =
+            match service.entrypoint.as_deref().map(|words| command_words(words, values)) {
+                Some(words) if words.is_empty() => table.set("entrypoint", ""),
+                words => table.set_list("entrypoint", &words.unwrap_or_default()),
+            };
+        values.explain(entrypoint);
         let command = service.command.as_deref().unwrap_or_default();
-        table.set_list("command", &command_words(command, values));
+        let command = table.set_list("command", &command_words(command, values));
+        values.explain(command);
         table.set_list("hostname", service.hostname.as_slice());
         table.set_list("user", service.user.as_slice());
         table.set_list("workdir", service.working_dir.as_slice());
         table.set_list("stop-signal", service.stop_signal.as_slice());
+        if key == "process" {
+            match &service.stop_grace_period {
+                Some(period) => table.set("grace-period", period.as_str()),
+                None => table
+                    .set("grace-period", DEFAULT_GRACE_PERIOD)
+                    .comment("The default of Compose. That of Kubernetes is 30s."),
+            };
+        }
         if service.init {
             table.set("init", true);
         }
         if let Some(count @ 2..) = service.replicas().filter(|_| key == "process") {
             table.set("instances", count);
         }
-        let volumes = Vec::from_iter(service.volumes.iter().filter_map(|one| self.volume(one)));
+        let mut volumes = Vec::from_iter(service.volumes.iter().filter_map(|one| self.volume(one)));
+        volumes.extend(service.secrets.iter().filter_map(|mount| self.secret(mount)));
         table.set_list("volume", &volumes).comment("Each trial has its own copy.");
         draft.tables.push(table);
         let mut variables = Table::new(&format!("[test.{key}.env]"));
         for (name, value) in &service.environment {
             if let Some(value) = value {
-                variables.set(name, values.text_for(name, value));
+                let line = variables.set(name, values.text_for(name, value));
+                values.explain(line);
             }
         }
         if !service.environment.is_empty() {
@@ -208,7 +235,10 @@ impl Project {
                 let read_only = read_only.map(|volume| format!("`ro` for {}", volume.target));
                 let mounts = volumes.filter(|volume| self.volume(volume).is_none());
                 let mounts = mounts.map(|volume| format!("the mount at {}", volume.target));
-                let parts = Vec::from_iter(keys.chain(mounts).chain(read_only)).join(", ");
+                let secrets = service.secrets.iter().filter(|mount| self.secret(mount).is_none());
+                let secrets = secrets.map(|mount| format!("the secret {}", mount.source));
+                let parts =
+                    Vec::from_iter(keys.chain(mounts).chain(secrets).chain(read_only)).join(", ");
                 all.extend((!parts.is_empty()).then(|| format!("of the service {name}: {parts}")));
             } else if let Some(role) = self.role_of(name) {
                 let key = role.key();
@@ -230,7 +260,7 @@ impl Project {
     }
 
     pub fn write(&self, draft: &mut Draft, values: &mut Values<'_>) {
-        draft.notes.extend(self.omissions().into_iter().map(|text| format!("Left out: {text}.")));
+        draft.omissions = self.omissions();
         self.jobs.iter().for_each(|name| self.write_service(draft, name, "setup", values));
         self.chosen.iter().for_each(|name| self.write_service(draft, name, "process", values));
         for (name, service) in &self.model.services {

@@ -32,6 +32,20 @@ pub struct Model {
     pub name: String,
     #[serde(default)]
     pub services: BTreeMap<String, Service>,
+    #[serde(default)]
+    pub secrets: BTreeMap<String, Secret>,
+}
+
+#[derive(Deserialize)]
+pub struct Secret {
+    /// It has none if it is from a variable or from the engine.
+    pub file: Option<String>,
+}
+
+#[derive(Clone, Deserialize)]
+pub struct SecretMount {
+    pub source: String,
+    pub target: Option<String>,
 }
 
 #[derive(Clone, Default, Deserialize)]
@@ -45,6 +59,8 @@ pub struct Service {
     pub user: Option<String>,
     pub working_dir: Option<String>,
     pub stop_signal: Option<String>,
+    pub stop_grace_period: Option<String>,
+    pub secrets: Vec<SecretMount>,
     pub init: bool,
     pub volumes: Vec<Volume>,
     pub depends_on: BTreeMap<String, Dependency>,

@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::draft::Draft;
+use seedlog_dotenv::quoted;
+
+use crate::draft::{Draft, Line};
 use crate::repository::Repository;
-use crate::secrets::{LOGIN, public_value};
+use crate::secrets::{LOGIN, REPLACED, public_value};
 
 const VARIABLE_PREFIX: &str = "COMPOSE_VALUE_";
 
@@ -15,8 +17,10 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 pub struct Values<'a> {
     /// The words of the configuration files that Git does not ignore.
     public: BTreeSet<&'a str>,
-    /// The variable that stands for each other value.
+    /// The variable that stands for each other value, which is in quotation marks.
     private: BTreeMap<String, String>,
+    /// Whether a value has been changed since the last call of `explain`.
+    has_changed: bool,
 }
 
 impl<'a> Values<'a> {
@@ -27,19 +31,33 @@ impl<'a> Values<'a> {
         Values {
             public: files.flat_map(|file| words(&file.text)).collect(),
             private: BTreeMap::new(),
+            has_changed: false,
         }
     }
 
     /// Returns what the test file has for the value of a variable, or for a word without a name.
     pub fn text_for(&mut self, name: &str, value: &str) -> String {
         // Compose doubles each `$` in what it prints.
-        let value = public_value(name, &value.replace("$$", "$"));
+        let original = value.replace("$$", "$");
+        let value = public_value(name, &original);
+        self.has_changed |= value != original;
         let is_dummy = |word: &str| word.replace(LOGIN, "").is_empty();
         if words(&value).all(|word| is_dummy(word) || self.public.contains(word)) {
             return value;
         }
+        let Some(value) = quoted(&value) else {
+            self.has_changed = true;
+            return LOGIN.into();
+        };
         let next = format!("{VARIABLE_PREFIX}{}", self.private.len() + 1);
         format!("{{env:{}}}", self.private.entry(value).or_insert(next))
+    }
+
+    /// Adds a comment to the line with the latest values if one of them was changed.
+    pub fn explain(&mut self, line: &mut Line) {
+        if std::mem::take(&mut self.has_changed) {
+            line.comment(REPLACED);
+        }
     }
 
     /// Adds the other values to a directory that ignores itself, and names their file in the test.
@@ -47,19 +65,11 @@ impl<'a> Values<'a> {
         if self.private.is_empty() {
             return;
         }
-        let lines = self.private.iter().map(|(value, name)| format!("{name}={}\n", quoted(value)));
+        let lines = self.private.iter().map(|(value, name)| format!("{name}={value}\n"));
         let path = format!("{directory}/compose.env");
         draft.files.insert(format!("{directory}/.gitignore"), "*\n".into());
         draft.files.insert(path.clone(), lines.collect());
         let line = draft.test.set_list("env-file", &[given_files, &[path]].concat());
         line.comment("It has the values that are not in the repository. Git ignores it.");
-    }
-}
-
-fn quoted(value: &str) -> String {
-    if value.contains('\'') {
-        serde_json::Value::from(value).to_string()
-    } else {
-        format!("'{value}'")
     }
 }

@@ -1,9 +1,10 @@
 //! Finds the application and its databases in Compose files.
 
+use seedlog_dotenv::{Dialect, Expander};
 use serde_json::Value;
 
 use crate::repository::{File, Repository};
-use crate::syntax::{self, Settings, items, text_of};
+use crate::syntax::{self, Filter, Settings, items, text_of};
 use crate::text::{contains_any, is_listed, letters, shared_words};
 
 struct Service<'a> {
@@ -48,33 +49,33 @@ impl Service<'_> {
             + shared_words(&repository.names.join(" "), &text)
     }
 
-    fn environment(&self, repository: &Repository, known: &Settings) -> Settings {
+    fn environment(&self, repository: &Repository, known: &Settings, filter: Filter) -> Settings {
         let mut settings = Settings::new();
         for entry in items(&self.definition["env_file"]) {
             let Some(path) = entry.as_str().or(entry["path"].as_str()) else { continue };
             for file in repository.referenced(self.file, path) {
-                settings.extend(syntax::variables(&file.text));
+                settings.extend(syntax::variables(&file.text, Dialect::Compose, known, filter));
             }
         }
-        settings.extend(syntax::flatten(&self.definition["environment"]));
+        let mut own = syntax::flatten(&self.definition["environment"]);
         for line in items(&self.definition["environment"]).iter().filter_map(Value::as_str) {
-            settings.extend(syntax::variables(line));
+            own.extend(line.split_once('=').map(|(name, text)| (name.into(), text.into())));
         }
-        for value in settings.values_mut() {
-            let whole = value.strip_prefix('$').and_then(|name| known.get(name)).cloned();
-            *value =
-                whole.unwrap_or_else(|| syntax::expand(value, |name| known.get(name).cloned()));
+        let mut expander = Expander::new(Dialect::Compose);
+        for (name, text) in own {
+            let value = expander.expand(&text, &|name| known.get(name).cloned().into());
+            settings.insert(name, value.text);
         }
         settings
     }
 }
 
 /// Returns the variables of the application's service. `known` has the values of references.
-pub fn environment(repository: &Repository, known: &Settings) -> Settings {
+pub fn environment(repository: &Repository, known: &Settings, filter: Filter) -> Settings {
     let services = services(repository);
     let possible = services.iter().rev().filter(|service| service.likeness(repository) > 0);
     let best = possible.max_by_key(|service| service.likeness(repository));
-    best.map(|service| service.environment(repository, known)).unwrap_or_default()
+    best.map(|service| service.environment(repository, known, filter)).unwrap_or_default()
 }
 
 /// Returns the scripts that a database with one of these images runs first, in their order.

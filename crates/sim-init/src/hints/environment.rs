@@ -1,9 +1,11 @@
 //! Chooses the environment variables of the application.
 
+use seedlog_dotenv::Dialect::BracesOnly;
+
 use super::compose;
 use crate::repository::{CODE, File, Repository};
 use crate::secrets::{LOGIN, is_credential, public_value};
-use crate::syntax::{self, Settings};
+use crate::syntax::{self, Filter, Settings, unchanged};
 use crate::text::{capture_all, distinct, ends_with_word, has_word, regex, words};
 
 /// Returns whether a variable configures the application, and not a container or its programs.
@@ -22,8 +24,8 @@ fn is_variable_file(file: &File) -> bool {
         && !file.has_extension("json md yml yaml")
 }
 
-/// Returns the variables from the `.env` files, without their secrets.
-fn in_files(repository: &Repository) -> Settings {
+/// Returns the variables from the `.env` files.
+fn in_files(repository: &Repository, filter: Filter) -> Settings {
     let mut files: Vec<&File> =
         repository.files.iter().filter(|file| is_variable_file(file)).collect();
     let home = repository.current.join(&repository.home);
@@ -32,33 +34,34 @@ fn in_files(repository: &Repository) -> Settings {
         file.distance == 0 || home.starts_with(directory)
     });
     files.sort_by_key(|file| [file.distance, file.path.components().count(), file.name().len()]);
-    let mut known = Settings::new();
-    for file in files.iter().rev() {
-        known.extend(syntax::variables(&file.text));
-    }
-    // A secret must not reach another variable through a reference.
-    for (name, value) in known.iter_mut().filter(|entry| !entry.1.is_empty()) {
-        *value = public_value(name, value);
-    }
-    known
+    let read = |known: &Settings| -> Settings {
+        let files = files.iter().rev();
+        files.flat_map(|file| syntax::variables(&file.text, BracesOnly, known, filter)).collect()
+    };
+    // A file may refer to a variable of any other.
+    read(&read(&Settings::new()))
+}
+
+/// Returns the variables from `.env` files and from the application's Compose service.
+pub fn declared(repository: &Repository, filter: Filter) -> Settings {
+    let mut variables = in_files(repository, filter);
+    let of_service = compose::environment(repository, &variables, filter);
+    variables.extend(of_service.into_iter().filter(|entry| !entry.1.is_empty()));
+    variables
 }
 
 /// Returns the names in `.env` files and in the application's Compose service.
 pub fn mentioned(repository: &Repository) -> Vec<String> {
-    let known = in_files(repository);
-    let names = compose::environment(repository, &known).into_keys().chain(known.into_keys());
+    let known = in_files(repository, unchanged);
+    let of_service = compose::environment(repository, &known, unchanged);
+    let names = of_service.into_keys().chain(known.into_keys());
     names.filter(|name| is_for_application(name)).collect()
 }
 
 /// Returns the variables from `.env` files and from Compose, without their secrets.
 pub fn documented(repository: &Repository) -> Settings {
-    let known = in_files(repository);
-    let mut variables = known.clone();
-    let of_service = compose::environment(repository, &known);
-    variables.extend(of_service.into_iter().filter(|entry| !entry.1.is_empty()));
     let mut usable = Settings::new();
-    for (name, value) in variables {
-        let value = syntax::expand(&value, |name| known.get(name).cloned());
+    for (name, value) in declared(repository, public_value) {
         let value = if value.is_empty() && has_word(&name, "sasl ssl username password") {
             None
         } else if regex!(r"(?i)^$|<.*>|^your[-_ ]|\{").is_match(&value.replace("{env:", "")) {
@@ -77,7 +80,9 @@ pub fn documented(repository: &Repository) -> Settings {
 pub fn loaded(repository: &Repository) -> Settings {
     let has_loader = repository.uses(&["dotenv", ".env\"", ".env'"]);
     let files = repository.own_files().filter(|file| has_loader && file.name() == ".env");
-    files.flat_map(|file| syntax::variables(&file.text)).collect()
+    files
+        .flat_map(|file| syntax::variables(&file.text, BracesOnly, &Settings::new(), unchanged))
+        .collect()
 }
 
 /// Returns the variables that the code reads without a default.
@@ -87,7 +92,9 @@ pub fn required(repository: &Repository) -> Vec<&str> {
         r"|process\.env\.(\w+)[ !]*(?:[,;.)}\]]|as |$)",
         r#"|env(?:config)?:"(\w+)(?:,required|" (?:env-)?required)"#
     );
-    let names = repository.own_code().flat_map(|file| capture_all(read, &file.text));
+    let lines = repository.own_code().flat_map(|file| file.text.lines());
+    let lines = lines.filter(|line| line.contains("env") || line.contains("LookupEnv"));
+    let names = lines.flat_map(|line| capture_all(read, line));
     distinct(names.filter(|name| is_for_application(name) && !has_word(name, "sasl ssl tls")))
 }
 

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use super::shape::{MAX_DEPTH, Shape};
 use crate::repository::{File, Repository};
-use crate::text::{after, capture, capture_all, group, has_word, is_listed, regex, shared_words};
+use crate::text::{
+    after, capture, capture_all, contains_any, group, has_word, is_listed, regex, shared_words,
+};
 
 const RECORD_NAMES: &str = "event evt data payload body value record parsed message msg json";
 const OTHER_NAMES: &str = "os environ env config conf cfg settings app router headers args kwargs \
@@ -90,8 +92,9 @@ impl<'a> Reader<'a> {
             }
             self.bind(group(&found, 1), &path);
         }
-        for found in regex!(r#"[^\w.'"/-]\b"#).find_iter(text) {
-            let expression = line_at(&text[found.end()..]);
+        let is_javascript = self.is_javascript;
+        let may_read = |line: &&str| is_javascript || contains_any(line, "[ .get .path(");
+        for expression in text.lines().filter(may_read).flat_map(expressions) {
             let Some(path) = self.path(expression) else { continue };
             self.shape.at(&path);
             let callback = regex!(r"^[\w.?]+\((?:async )?\(?(?:\w+, *)?(\w+)\)? *=>");
@@ -104,15 +107,23 @@ impl<'a> Reader<'a> {
     }
 }
 
+/// Returns the rest of a line from each name that is neither a member nor the start of a string.
+fn expressions(line: &str) -> impl Iterator<Item = &str> {
+    let is_in_name = |next: char| next.is_ascii_alphanumeric() || next == '_';
+    let continues = move |last| is_in_name(last) || ".'\"/-".contains(last);
+    let starts = line.match_indices(is_in_name).map(|(at, _)| at);
+    starts.filter(move |at| !line[..*at].ends_with(continues)).map(|at| line_at(&line[at..]))
+}
+
 fn line_at(text: &str) -> &str {
     crate::text::head(text, 120).lines().next().unwrap_or("")
 }
 
 /// Returns the fields that these files read from a record of a topic or a route.
-pub fn shape(files: &[&File], subject: &str) -> Shape {
+pub fn shape(repository: &Repository, files: &[&File], subject: &str) -> Shape {
     let shape = Shape::Object(Vec::new());
     let mut reader = Reader { subject, is_javascript: false, variables: BTreeMap::new(), shape };
-    for file in files {
+    for file in files.iter().take_while(|_| repository.is_searchable()) {
         reader.is_javascript = file.has_extension("js mjs cjs ts");
         reader.read(&file.text);
     }

@@ -221,7 +221,7 @@ impl<'a> Catalog<'a> {
         all_files.extend(self.repository.own_code().take(3 * MAX_FILES));
         let mut all = Vec::new();
         for files in [&receiver.files, &all_files] {
-            let mut shape = accesses::shape(files, receiver.subject);
+            let mut shape = accesses::shape(self.repository, files, receiver.subject);
             let mut names = shape.fields().iter().map(|field| &field.name);
             if !shape.fields().is_empty() && !names.any(|name| IdKind::of(name).is_some()) {
                 shape.at(&["id"]);

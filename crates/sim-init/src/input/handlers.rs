@@ -149,7 +149,7 @@ fn registered<'a>(
             let parameters = code.split_once("def ").map_or(code, |parts| parts.1);
             Handler { file, code: parameters.into(), context: code.into() }
         };
-        let named = named_handler(repository, code).filter(|_| !file.has_extension("py"));
+        let named = if file.has_extension("py") { None } else { named_handler(repository, code) };
         let handler = named.unwrap_or_else(inline);
         let groups = capture_all(local, &file.text[..file.text.len() - rest.len()]);
         let groups: Vec<&str> = groups.collect();
@@ -173,16 +173,20 @@ pub fn of_requests<'a>(repository: &'a Repository, spring: &Spring) -> Vec<Endpo
         r#"(?:\.use\(|\.Mount\(|(?:include_router|register\w*)\([^)]*prefix *[=:] *)["'](/[^"']*)"#
     );
     let global = regex!(r#"setGlobalPrefix\(["']([^"']+)"#);
-    let mounts: Vec<&str> =
-        repository.own_code().flat_map(|file| capture_all(mount, &file.text)).collect();
+    let files = repository.code_with(".use( .Mount( prefix");
+    let mounts: Vec<&str> = files.flat_map(|file| capture_all(mount, &file.text)).collect();
     let base = spring.get("servlet.context-path").or_else(|| spring.get("webflux.base-path"));
-    let base = base
-        .as_deref()
-        .or_else(|| repository.own_code().find_map(|file| capture(global, &file.text)));
+    let base = base.as_deref().or_else(|| {
+        repository.code_with("setGlobalPrefix").find_map(|file| capture(global, &file.text))
+    });
     let mut endpoints = Vec::new();
     for file in repository.own_code().filter(|file| !file.text.contains("@FeignClient")) {
-        endpoints.extend(annotated(file, base.unwrap_or("")));
-        endpoints.extend(registered(repository, file, &mounts));
+        if contains_any(&file.text, "@Post @POST @Get") {
+            endpoints.extend(annotated(file, base.unwrap_or("")));
+        }
+        if contains_any(&file.text, ".post( .POST( .Post( .MapPost( .route( .HandleFunc(") {
+            endpoints.extend(registered(repository, file, &mounts));
+        }
     }
     let unrelated = "health healthz ready metrics login logout swagger search ping";
     endpoints.retain(|endpoint| !has_word(&endpoint.request, unrelated));

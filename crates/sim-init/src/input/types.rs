@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use super::shape::{Field, MAX_DEPTH, Shape};
 use crate::repository::{CODE, File, Repository};
 use crate::text::{
-    after, capture, capture_all, group, has_word, is_listed, regex, split_outside, tail,
-    until_closed, words,
+    after, capture, capture_all, contains_any, group, has_word, head, is_listed, regex,
+    split_outside, tail, until_closed, words,
 };
 
 pub struct Declaration<'a> {
@@ -33,18 +33,28 @@ pub struct Types<'a> {
 }
 
 fn declarations(file: &File) -> Vec<Declaration<'_>> {
-    let start = if file.has_extension("py") {
-        regex!(r"(?m)^(class) (\w+)([^:]*):")
+    /// A search of the whole file would be slow, so a pattern gets this much from a likely line.
+    const MAX_HEADER_BYTES: usize = 1_000;
+    let (keywords, start) = if file.has_extension("py") {
+        ("class", regex!(r"^(class) (\w+)([^:]*):"))
     } else if file.has_extension("go") {
-        regex!(r"(?m)^(type |\t)(\w+)(?:\[.*\])? +(struct) *\{")
+        ("struct", regex!(r"^(type |\t)(\w+)(?:\[.*\])? +(struct) *\{"))
     } else {
-        regex!(
-            r"\b(enum class|class|record|interface|enum|struct|type) +([A-Z]\w*)([^{(;]{0,200})[{(]"
-        )
+        let start = regex!(
+            r"^.*?\b(enum class|class|record|interface|enum|struct|type) +([A-Z]\w*)",
+            r"([^{(;]{0,200})[{(]"
+        );
+        ("class record interface enum struct type", start)
     };
     let mut all = Vec::new();
-    for found in start.captures_iter(&file.text) {
-        let rest = after(&found, &file.text);
+    let mut rest = file.text.as_str();
+    while let Some(line) = rest.split_inclusive('\n').next() {
+        let likely = contains_any(line, keywords).then(|| head(rest, MAX_HEADER_BYTES));
+        let Some(found) = likely.and_then(|text| start.captures(text)) else {
+            rest = &rest[line.len()..];
+            continue;
+        };
+        rest = after(&found, rest);
         let body = if file.has_extension("py") {
             regex!(r"\n\S|\n\s+(async def|def|class) ").split(rest).next().unwrap_or(rest)
         } else {

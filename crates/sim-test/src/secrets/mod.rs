@@ -39,9 +39,9 @@ const MIN_LENGTH: usize = 4;
 const MIN_LENGTH_IN_WORD: usize = 8;
 const MAX_CUT_LENGTH: usize = 51;
 /// Default logins that are also words of reports, where hiding them would reveal them.
-const REPORT_WORDS: [&str; 10] = [
+const REPORT_WORDS: [&str; 11] = [
     "test", "postgres", "mysql", "mongodb", "redis", "kafka", "broker", "client", "consumer",
-    "producer",
+    "producer", "minio",
 ];
 /// Values that only fill a required setting. A replay file keeps them, so that it runs as it is.
 const DUMMIES: &str = "test testing dummy fake example changeme unused x xxx minioadmin";
