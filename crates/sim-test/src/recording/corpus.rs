@@ -18,16 +18,16 @@ use crate::rules::Rule;
 use crate::trial::{End, Finished};
 use crate::undecided::ReasonId;
 
-struct Case {
-    name: String,
-    recording: Recording,
+pub struct Case {
+    pub name: String,
+    pub recording: Recording,
 }
 
 fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus")
 }
 
-static CASES: LazyLock<Vec<Case>> = LazyLock::new(|| {
+pub static CASES: LazyLock<Vec<Case>> = LazyLock::new(|| {
     let entries = directory().join("trials").read_dir().unwrap();
     let paths: BTreeSet<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
     let read = |path: &PathBuf| Case {
@@ -38,7 +38,7 @@ static CASES: LazyLock<Vec<Case>> = LazyLock::new(|| {
 });
 
 impl Case {
-    fn expected_verdict(&self) -> Verdict {
+    pub fn expected_verdict(&self) -> Verdict {
         match self.name.rsplit('-').next() {
             Some("fixed") => Verdict::Held,
             Some("buggy") => Verdict::Violated,

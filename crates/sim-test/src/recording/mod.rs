@@ -5,6 +5,8 @@
 //! verdict and the causes are derived again.
 
 #[cfg(test)]
+mod competition_tests;
+#[cfg(test)]
 mod corpus;
 mod judge;
 mod redact;

@@ -75,6 +75,11 @@ fn affected(baseline: &Baseline, trial: &Finished, violation: Violation) -> BTre
     }
 }
 
+/// Returns whether an input that fails without a fault has passed while nothing competed.
+fn is_due_to_competition(baseline: &Baseline, input: usize) -> bool {
+    baseline.lacks_competition() && input < baseline.history.inputs.len()
+}
+
 /// A downtime also leaves a backlog.
 fn has_many_inputs(faults: &[Fault]) -> bool {
     has_workload(faults) || faults.iter().any(|fault| fault.action == Action::Downtime)
@@ -123,6 +128,9 @@ impl Doubtful {
         let affected = affected(baseline, trial, violation);
         let last = *affected.last()?;
         if last < baseline.history.inputs.len() || baseline.loses_without_faults {
+            return None;
+        }
+        if faults.is_empty() && is_due_to_competition(baseline, *affected.first()?) {
             return None;
         }
         let mut traces = affected.iter().map(|input| &history.inputs[*input]);
@@ -259,6 +267,9 @@ impl Search<'_> {
         if let Some(inputs) = affected(baseline, &trial, violation).pop_first()
             && inputs < failure.inputs
         {
+            if is_due_to_competition(baseline, inputs) {
+                return Ok(None);
+            }
             let observation =
                 format!("even without faults, the outputs change after about {inputs} inputs");
             let example = Example { round: trial.rounds.len() - 1, trial };

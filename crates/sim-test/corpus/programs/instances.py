@@ -1,0 +1,34 @@
+"""Services whose instances do not share one group. Usage: instances.py FUNCTION INSTANCE"""
+
+import uuid
+
+from confluent_kafka import Consumer, TopicPartition
+from service import CASE, FORM, SERVERS, invoice, poll, send
+
+
+def join(group: str) -> Consumer:
+    settings = {"group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": "false"}
+    return Consumer({**SERVERS, **settings})
+
+
+def own_group() -> Consumer:
+    """Each instance invoices every order."""
+    consumer = join(f"anonymous.{uuid.uuid4()}")
+    consumer.subscribe(["orders"])
+    return consumer
+
+
+def own_partition() -> Consumer:
+    """It is correct, but cannot work alone."""
+    consumer = join("shop")
+    consumer.assign([TopicPartition("orders", int(FORM) - 1)])
+    return consumer
+
+
+consumer = globals()[CASE]()
+while True:
+    orders = poll(consumer)
+    for order in orders:
+        send("invoices", invoice(order))
+    if orders:
+        consumer.commit(asynchronous=False)
