@@ -12,7 +12,8 @@ use std::time::Duration;
 
 use seedlog::time::Instant;
 
-use crate::content::Content;
+use crate::content::{Content, number};
+use crate::fields::{Field, field_name, is_status, without_indexes};
 use crate::history::{CommitIndex, Destination, History, Name, Trace};
 use crate::inventory::Inventory;
 use crate::model::{Model, Role, TopicRole};
@@ -70,12 +71,12 @@ pub struct Timing {
 impl Timing {
     /// Measures a run without faults, whose first pass has `count` inputs.
     pub fn of(history: &History, count: usize) -> Timing {
-        let first_pass = &history.inputs[..count.min(history.inputs.len())];
+        let first_pass = &history.inputs()[..count.min(history.inputs().len())];
         let Some(first) = first_pass.first() else { return Timing::default() };
         let started = history.events.first().map_or(first.written, |event| event.at);
         let commits = CommitIndex::new(&history.commits);
         let mut commit_delay = Duration::ZERO;
-        for trace in &history.inputs {
+        for trace in history.inputs() {
             for record in &trace.records {
                 let fetch =
                     trace.fetches.iter().find(|fetch| fetch.topic == record.partition.topic);
@@ -95,7 +96,7 @@ impl Timing {
             commit_delay = commit_delay.max(commit.at.since(client.connected));
         }
         // Later outputs were buffered, so they say nothing about the speed.
-        let second_pass = history.inputs.get(count).map_or(Instant::FAR, |trace| trace.written);
+        let second_pass = history.inputs().get(count).map_or(Instant::FAR, |trace| trace.written);
         let outputs = first_pass.iter().flat_map(output_times).filter(|at| *at <= second_pass);
         let passed =
             history.checks.iter().find(|check| check.failure.is_none() && check.inputs >= count);
@@ -125,13 +126,13 @@ fn output_times(trace: &Trace) -> impl Iterator<Item = Instant> {
 
 /// Returns the longest time between an output and the input or output before it.
 pub fn longest_gap(history: &History) -> Duration {
-    let mut outputs: BTreeSet<Instant> = history.inputs.iter().flat_map(output_times).collect();
+    let mut outputs: BTreeSet<Instant> = history.inputs().iter().flat_map(output_times).collect();
     if history.is_fixed {
         // A trial waits for the commits anyway, and thereby for the totals that they flush.
         let last = history.commits.last().map_or(Instant::ZERO, |commit| commit.at + SAME_TIME);
-        outputs.extend(history.updates.iter().map(|update| update.at).filter(|at| *at > last));
+        outputs.extend(history.updates().iter().map(|update| update.at).filter(|at| *at > last));
     }
-    let mut all: BTreeSet<Instant> = history.inputs.iter().map(|trace| trace.written).collect();
+    let mut all: BTreeSet<Instant> = history.inputs().iter().map(|trace| trace.written).collect();
     // A row whose statement is unknown has the time of its input.
     outputs.retain(|at| !all.contains(at));
     all.extend(&outputs);
@@ -199,7 +200,7 @@ impl<'a> NormalRuns<'a> {
     fn are_equivalent(&self, runs: [&History; 2], inputs: [usize; 2]) -> bool {
         self.judged.iter().all(|destination| {
             let [one, other] =
-                [0, 1].map(|side| runs[side].inputs[inputs[side]].arrivals(destination).len());
+                [0, 1].map(|side| runs[side].inputs()[inputs[side]].arrivals(destination).len());
             one == other
                 || self.competition.allows_difference(self.scope, runs, inputs, destination)
         })
@@ -212,18 +213,19 @@ impl<'a> NormalRuns<'a> {
     /// Returns a delivered copy of an input that a run has dropped. An accepted input that has an
     /// output in any run or pass must always have it.
     fn replacement(&self, run: &History, input: usize) -> Option<&'a Trace> {
-        if !self.is_dropped(&run.inputs[input]) || self.competition.shares(input).next().is_some() {
+        if !self.is_dropped(&run.inputs()[input]) || self.competition.shares(input).next().is_some()
+        {
             return None;
         }
         let mut copies =
-            self.runs.into_iter().flat_map(|run| run.inputs[input..].iter().step_by(self.count));
+            self.runs.into_iter().flat_map(|run| run.inputs()[input..].iter().step_by(self.count));
         copies.find(|trace| trace.is_accepted() && !self.is_dropped(trace))
     }
 
     /// Returns the first pass of a run, as it would be without lost inputs.
     fn first_pass(&self, run: &'a History) -> Vec<&'a Trace> {
         (0..self.count)
-            .map(|input| self.replacement(run, input).unwrap_or(&run.inputs[input]))
+            .map(|input| self.replacement(run, input).unwrap_or(&run.inputs()[input]))
             .collect()
     }
 
@@ -245,7 +247,7 @@ impl<'a> NormalRuns<'a> {
     /// Returns whether the later passes of a run have as many outputs as the first. If the
     /// application buffers, the last pass may have fewer, because no input follows to flush it.
     fn repeats_outputs(&self, run: &History, buffers: bool) -> bool {
-        let (first, later) = run.inputs.split_at(self.count);
+        let (first, later) = run.inputs().split_at(self.count);
         if later.is_empty() || run.check_failure().is_some() {
             return false;
         }
@@ -297,8 +299,9 @@ impl Baseline {
         let groups: [BTreeSet<Name>; 2] =
             runs.map(|run| run.offsets.keys().map(|reader| reader.group.clone()).collect());
         let mut history = runs[1].clone();
-        history.evaluations.absorb(&runs[0].evaluations);
-        history.registry_requests = runs[0].registry_requests.min(runs[1].registry_requests);
+        history.observed.evaluations.absorb(&runs[0].evaluations);
+        history.observed.registry_requests =
+            runs[0].registry_requests.min(runs[1].registry_requests);
         Ok(Baseline {
             content: Content::new(runs, count, &judged, &model),
             model,
@@ -341,6 +344,22 @@ impl Baseline {
         self.history.steps.have_copies()
             || instances
                 .any(|(process, count)| *count > self.history.instance_count(process).max(1))
+    }
+
+    /// Returns the fields that may name the only instance of these runs, such as `worker-1`.
+    pub fn instance_fields(&self) -> Vec<String> {
+        let mut values: BTreeMap<&String, BTreeSet<&Field>> = BTreeMap::new();
+        for trace in self.history.inputs() {
+            for (path, field) in
+                self.judged.iter().flat_map(|output| trace.fields_in(output)).flatten()
+            {
+                values.entry(path).or_default().insert(field);
+            }
+        }
+        values.retain(|path, all| {
+            all.len() == 1 && all.iter().all(|field| may_name_first_instance(path, field))
+        });
+        values.keys().map(|path| without_indexes(field_name(path))).collect()
     }
 
     /// Returns the copies of the entity of an input that were refused after a conflict.
@@ -389,7 +408,7 @@ impl Baseline {
 
     /// Returns the input topics of which no token reaches an output.
     pub fn topics_without_output(&self) -> Vec<&str> {
-        let topic = |input: usize| &*self.history.inputs[input].partition.topic;
+        let topic = |input: usize| &*self.history.inputs()[input].partition.topic;
         let mut topics: BTreeSet<&str> = (0..self.count()).map(topic).collect();
         for input in (0..self.count()).filter(|input| self.has_output(*input)) {
             topics.remove(topic(input));
@@ -404,8 +423,16 @@ impl Baseline {
 
     /// Returns whether a process commits offsets.
     pub fn commits(&self, process: &str) -> bool {
-        self.history.has_committed(process, 0..self.history.inputs.len())
+        self.history.has_committed(process, 0..self.history.inputs().len())
     }
+}
+
+fn may_name_first_instance(path: &str, field: &Field) -> bool {
+    let Some(text) = field.text().filter(|_| !is_status(path, field)) else { return false };
+    let has_one =
+        text.split(|character: char| !character.is_ascii_digit()).any(|digits| digits == "1");
+    // A plain number may be a quantity.
+    has_one && (number(text).is_none() || path.to_lowercase().contains("instance"))
 }
 
 /// Returns the outputs that each input of the first pass must have.
@@ -424,7 +451,7 @@ fn expected_outputs(
         expected.iter_mut().for_each(|outputs| _ = outputs.remove(&table));
     }
     // Outputs that differ only in a timestamp may be equal in one run and not in another.
-    for (number, trace) in runs.iter().flat_map(|run| run.inputs.iter().enumerate()) {
+    for (number, trace) in runs.iter().flat_map(|run| run.inputs().iter().enumerate()) {
         for (destination, found) in outputs_of(trace) {
             if let Some(outputs) = expected[number % first_pass.len()].get_mut(&destination)
                 && outputs.count == found.count
@@ -450,9 +477,9 @@ pub fn second_pass(count: usize) -> usize {
 pub fn late_inputs(run: &History, judged: &BTreeSet<Destination>) -> BTreeSet<usize> {
     let mut late = BTreeSet::new();
     for &next in &run.passes {
-        let Some(started_at) = run.inputs.get(next).map(|trace| trace.written) else { continue };
+        let Some(started_at) = run.inputs().get(next).map(|trace| trace.written) else { continue };
         late.extend((0..next).filter(|input| {
-            let trace = &run.inputs[*input];
+            let trace = &run.inputs()[*input];
             judged.iter().any(|destination| {
                 trace.arrivals(destination).first().is_some_and(|at| *at > started_at)
             })

@@ -58,7 +58,7 @@ pub fn unjudged_order(baseline: &Baseline, claims: &[Claim]) -> Option<Undecided
             topics.push(topic);
         }
     }
-    let keys: BTreeSet<_> = baseline.history.inputs.iter().map(|trace| &trace.key).collect();
+    let keys: BTreeSet<_> = baseline.history.inputs().iter().map(|trace| &trace.key).collect();
     let reason = if topics.is_empty() && ordered_tables(baseline).next().is_some() {
         return None;
     } else if topics.is_empty() {
@@ -97,7 +97,7 @@ fn logged_errors(baseline: &Baseline) -> Option<UndecidedReason> {
     let history = &baseline.history;
     let waived = &baseline.scope.ignored.errors;
     let mut by_origin: BTreeMap<&str, Vec<Option<&String>>> = BTreeMap::new();
-    for (input, trace) in history.inputs.iter().enumerate().take(baseline.count()) {
+    for (input, trace) in history.inputs().iter().enumerate().take(baseline.count()) {
         let mut lines = history.input_errors.get(&input).into_iter().flatten();
         let error = lines.find(|line| !waived.iter().any(|text| line.contains(text)));
         by_origin.entry(&trace.partition.topic).or_default().push(error);
@@ -133,7 +133,7 @@ fn unused_rules(baseline: &Baseline) -> Vec<UndecidedReason> {
     }
     for (group, names) in scope.one_of.iter().enumerate() {
         if !history
-            .inputs
+            .inputs()
             .iter()
             .flat_map(destinations_of)
             .any(|output| scope.group_of(&output) == Some(group))
@@ -146,7 +146,7 @@ fn unused_rules(baseline: &Baseline) -> Vec<UndecidedReason> {
     }
     for status in &scope.chosen_statuses {
         if !history
-            .calls
+            .calls()
             .iter()
             .flat_map(|call| &call.failure)
             .any(|failure| failure.error == CallError::Status(*status))

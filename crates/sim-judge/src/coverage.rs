@@ -192,7 +192,7 @@ impl TrialDoubt {
         let trial = review.trial;
         review.extra_successes.iter().find_map(|extra| {
             let reason = extra.doubt(&trial.history)?;
-            let round = round_at(&trial.rounds, trial.history.inputs[extra.input].written);
+            let round = round_at(&trial.rounds, trial.history.inputs()[extra.input].written);
             Some(TrialDoubt { reason, example: Example { trial: trial.clone(), round } })
         })
     }
@@ -447,7 +447,7 @@ impl Coverage {
         if let (Some(input), None) = (consumed, &self.dead_end)
             && let Some(destination) = last_place(baseline, &trial.history, input)
         {
-            let round = round_at(&trial.rounds, trial.history.inputs[input].written);
+            let round = round_at(&trial.rounds, trial.history.inputs()[input].written);
             let example = Example { trial: trial.clone(), round };
             self.dead_end = Some(DeadEnd { destination, example });
         }

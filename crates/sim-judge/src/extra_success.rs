@@ -11,6 +11,7 @@ use seedlog_catalog::text::shell_word;
 
 use crate::baseline::Baseline;
 use crate::call::{Access, Call};
+use crate::content::InputIn;
 use crate::diagnosis::{Diagnosis, diagnose_extra_success};
 use crate::fault::Action;
 use crate::fields::field_name;
@@ -18,7 +19,6 @@ use crate::history::{Destination, Event, History};
 use crate::scope::Subject;
 use crate::serial::{Effect, count_with, first_copies, first_output, in_order};
 use crate::undecided::{ReasonId, UndecidedReason};
-use crate::verdict::deviations;
 
 /// The most entities of one trial in which a race is looked for.
 const MAX_EXAMINED: usize = 30;
@@ -79,24 +79,26 @@ impl ExtraSuccess {
         let entity = history.entity_of(first).start;
         let order = in_order(normal, base);
         let before_last_copy =
-            normal.inputs[order[0]].written..normal.inputs[*order.last()?].written;
+            normal.inputs()[order[0]].written..normal.inputs()[*order.last()?].written;
         let mut outputs = baseline
             .judged
             .iter()
             .filter(|output| normal.is_shared_by_steps(normal_entity, output));
         outputs.find_map(|output| {
             let usual = write_times(normal, normal_entity, output, before_last_copy.start);
-            let count = write_times(history, entity, output, history.inputs[first].written).len();
+            let count = write_times(history, entity, output, history.inputs()[first].written).len();
             let is_success =
                 !usual.is_empty() && usual.iter().all(|at| before_last_copy.contains(at));
             if !is_success || count <= usual.len() || may_have_duplicates(history, first) {
                 return None;
             }
-            let has_more_outputs = history.inputs[entity].arrivals(output).len()
-                > normal.inputs[normal_entity].arrivals(output).len();
+            let has_more_outputs = history.inputs()[entity].arrivals(output).len()
+                > normal.inputs()[normal_entity].arrivals(output).len();
+            let expected = InputIn { history: normal, input: normal_entity };
+            let deviations =
+                baseline.content.deviations(output, expected, InputIn { history, input: entity });
             // A second update does no harm if it repeats or undoes the first.
-            let has_other_result =
-                has_more_outputs || !deviations(baseline, history, entity, output).is_empty();
+            let has_other_result = has_more_outputs || !deviations.is_empty();
             let effect = Effect::Output(output.clone());
             has_other_result.then_some(ExtraSuccess {
                 input: first,
@@ -158,7 +160,7 @@ fn write_times(
     output: &Destination,
     since: Instant,
 ) -> Vec<Instant> {
-    let mut times = history.inputs[entity].arrivals(output);
+    let mut times = history.inputs()[entity].arrivals(output);
     if output.table().is_some() {
         let is_counted = |call: &&Call| call.operation.access == Access::Insert || !call.overwrites;
         let writes =
@@ -171,9 +173,9 @@ fn write_times(
 
 fn may_have_duplicates(history: &History, input: usize) -> bool {
     let mut faults =
-        history.events_of_round_at(history.inputs[input].written).filter_map(Event::fault);
+        history.events_of_round_at(history.inputs()[input].written).filter_map(Event::fault);
     faults.any(|fault| !matches!(fault.action, Action::Race | Action::Join))
-        || history.entity_of(input).any(|step| history.is_disturbed(step))
+        || history.entity_of(input).any(|step| history.is_redelivered(step))
 }
 
 /// Returns whether a fault has let another step of the entity overtake the copies, or fall behind
@@ -181,7 +183,7 @@ fn may_have_duplicates(history: &History, input: usize) -> bool {
 fn has_other_step_order(history: &History, first: usize) -> bool {
     let copies = history.copies_of(first);
     let mut faults =
-        history.events_of_round_at(history.inputs[first].written).filter_map(Event::fault);
+        history.events_of_round_at(history.inputs()[first].written).filter_map(Event::fault);
     if !faults.any(|fault| fault.action == Action::Lag || fault.overlaps_steps) {
         return false;
     }
@@ -189,7 +191,7 @@ fn has_other_step_order(history: &History, first: usize) -> bool {
         copies.clone().map(|copy| first_output(history, copy)).collect();
     let entity = history.entity_of(first);
     let is_overtaken = (copies.end..entity.end)
-        .any(|later| Some(&history.inputs[later].written) <= outputs.last());
+        .any(|later| Some(&history.inputs()[later].written) <= outputs.last());
     let has_overtaken = (entity.start..copies.start)
         .any(|earlier| Some(&first_output(history, earlier)) >= outputs.first());
     is_overtaken || has_overtaken
@@ -201,7 +203,7 @@ pub fn race_in_baseline(baseline: &Baseline) -> Option<UndecidedReason> {
     let overlaps = |first: &usize| {
         in_order(history, *first)
             .windows(2)
-            .any(|pair| first_output(history, pair[0]) > history.inputs[pair[1]].written)
+            .any(|pair| first_output(history, pair[0]) > history.inputs()[pair[1]].written)
     };
     let mut overlapping = first_copies(history).filter(overlaps).take(MAX_EXAMINED);
     let first = overlapping.find(|first| {

@@ -15,7 +15,7 @@ use crate::baseline::Baseline;
 use crate::call::{Access, Call, Operation, Protocol, TableName};
 use crate::fault::{Action, Class, Fault, When};
 use crate::fields::add_column_at;
-use crate::history::{Observed, *};
+use crate::history::*;
 use crate::instance::Instance;
 use crate::plan::{Scope, Shard};
 use crate::trial::{End, Finished, Job, Observations, Round};
@@ -85,7 +85,7 @@ impl Builder {
 
     /// Returns a settled trial with this history, and one round in which all faults have fired.
     pub fn finish(&self, job: Job) -> Finished {
-        let settled = self.history.inputs.len();
+        let settled = self.history.inputs().len();
         let round = Round {
             fired: job.case.faults.clone(),
             job,
@@ -131,14 +131,14 @@ impl Builder {
             Operation { protocol, dependency, access, verb: verb.into(), object: object.into() };
         for input in inputs {
             let at = self.wait(1).history.active;
-            let index = self.history.calls.len();
+            let index = self.history.calls().len();
             let mut call = Call::new(at, self.by.clone(), operation.clone());
             call.inputs = vec![input];
             call.executed = Some(at);
             call.committed = Some(at);
             call.transaction = index.try_into().unwrap();
             change(&mut call);
-            let trace = &mut self.history.inputs[input];
+            let trace = &mut self.history.inputs_mut()[input];
             trace.calls.extend(call.has_tokens().then_some(index));
             let table = Destination::Table(operation.object.clone());
             let route = Destination::Route(operation.clone());
@@ -152,7 +152,7 @@ impl Builder {
                 }
                 Access::Read | Access::Update => {}
             }
-            self.history.calls.push(call);
+            self.history.calls_mut().push(call);
         }
         self
     }
@@ -207,7 +207,7 @@ impl Builder {
         let offset = log.end;
         let at = self.history.observed.active;
         *log = Log { end: offset + 1, has_tokens: true, leader: to.index };
-        self.history.inputs[input].records.push(Record {
+        self.history.inputs_mut()[input].records.push(Record {
             at,
             partition: to,
             offset,
@@ -220,12 +220,13 @@ impl Builder {
     pub fn inputs(&mut self, count: usize) -> &mut Builder {
         self.wait(1);
         for _ in 0..count {
-            self.history.inputs.push(Trace::new(
-                self.history.observed.active,
+            let at = self.history.active;
+            self.history.inputs_mut().push(Trace::new(
+                at,
                 Some("key".into()),
                 partition(ORDERS, 0),
             ));
-            self.append(self.history.inputs.len() - 1, partition(ORDERS, 0), 0);
+            self.append(self.history.inputs().len() - 1, partition(ORDERS, 0), 0);
         }
         self
     }
@@ -234,7 +235,9 @@ impl Builder {
         self.request(Api::Fetch, Some(topic));
         let fetch =
             Fetch { at: self.history.observed.active, by: self.by.clone(), topic: topic.into() };
-        self.history.inputs[inputs].iter_mut().for_each(|trace| trace.fetches.push(fetch.clone()));
+        self.history.inputs_mut()[inputs]
+            .iter_mut()
+            .for_each(|trace| trace.fetches.push(fetch.clone()));
         self
     }
 
@@ -269,7 +272,7 @@ impl Builder {
             response: error.map(|error| Reply { at: self.history.observed.active, error }),
         });
         self.sequence = self.sequence.map(|first| first + i32::try_from(inputs.len()).unwrap());
-        self.history.inputs[inputs].iter_mut().for_each(|trace| trace.batches.push(index));
+        self.history.inputs_mut()[inputs].iter_mut().for_each(|trace| trace.batches.push(index));
         if matches!(sent, Sent::Written | Sent::Unacknowledged) {
             self.open_batches.push(index);
         }
@@ -286,9 +289,10 @@ impl Builder {
     fn close_batches(&mut self, state: Logged) {
         for index in std::mem::take(&mut self.open_batches) {
             let Batch { id, to, .. } = self.history.batches[index].clone();
-            self.history.logged.insert(id, [(0, state)].into());
-            for input in 0..self.history.inputs.len() {
-                if state == Logged::Readable && self.history.inputs[input].batches.contains(&index)
+            self.history.observed.logged.insert(id, [(0, state)].into());
+            for input in 0..self.history.inputs().len() {
+                if state == Logged::Readable
+                    && self.history.inputs()[input].batches.contains(&index)
                 {
                     self.append(input, to.clone(), self.content);
                 }
@@ -299,7 +303,7 @@ impl Builder {
     /// Inserts a row for each input into the sink.
     pub fn insert(&mut self, inputs: Range<usize>) -> &mut Builder {
         let now = self.wait(1).history.active;
-        for trace in &mut self.history.inputs[inputs] {
+        for trace in &mut self.history.inputs_mut()[inputs] {
             trace.rows.entry(Destination::Sink).or_default().seen.push(now);
         }
         self
@@ -308,9 +312,15 @@ impl Builder {
     pub fn check(&mut self, passes: bool) -> &mut Builder {
         let started = self.wait(1).history.active;
         let ended = self.wait(1).history.active;
-        let inputs = self.history.inputs.len();
+        let inputs = self.history.inputs().len();
         let failure = (!passes).then(|| "failed".into());
-        self.history.checks.push(Check { started, ended, inputs, failure, ..Check::default() });
+        self.history.observed.checks.push(Check {
+            started,
+            ended,
+            inputs,
+            failure,
+            ..Check::default()
+        });
         self
     }
 
@@ -327,8 +337,8 @@ impl Builder {
         let process = commit.by.process().into();
         let topic = commit.of.topic.clone();
         let reader = Reader { process, topic, group: commit.group.clone() };
-        self.history.offsets.entry(reader).or_default().insert(0, commit.offset);
-        self.history.commits.push(commit);
+        self.history.observed.offsets.entry(reader).or_default().insert(0, commit.offset);
+        self.history.observed.commits.push(commit);
     }
 
     pub fn commit_in(&mut self, topic: &str, offset: usize) -> &mut Builder {
@@ -353,7 +363,7 @@ impl Builder {
         let by = self.by.clone();
         let transactional_id = by.name().clone();
         let end = TransactionEnd { at, by, transactional_id, is_commit, is_acknowledged: true };
-        self.history.transaction_ends.push(end);
+        self.history.observed.transaction_ends.push(end);
         self.close_batches(if is_commit { Logged::Readable } else { Logged::Aborted });
         for commit in std::mem::take(&mut self.open_commits).into_iter().filter(|_| is_commit) {
             self.apply(commit);
@@ -365,26 +375,26 @@ impl Builder {
     pub fn accept(&mut self, by: Option<&str>) -> &mut Builder {
         let accepted =
             Submission::Accepted { at: self.history.observed.active, by: by.map(Into::into) };
-        for trace in &mut self.history.inputs {
+        for trace in self.history.inputs_mut() {
             trace.submission = Some(accepted.clone());
             trace.records = Vec::new();
         }
-        self.history.requests.retain(|kind, _| kind.api == Api::Produce);
+        self.history.observed.requests.retain(|kind, _| kind.api == Api::Produce);
         self
     }
 
     pub fn restart(&mut self) -> &mut Builder {
-        self.history.restarted_after = self.history.inputs.len();
+        self.history.observed.restarted_after = self.history.inputs().len();
         self
     }
 
     pub fn client(&mut self) -> &mut Client {
-        self.history.clients.entry(self.by.clone()).or_default()
+        self.history.observed.clients.entry(self.by.clone()).or_default()
     }
 
     /// Gives the latest outputs of some inputs a count, from `first` on.
     pub fn count(&mut self, inputs: Range<usize>, first: usize) -> &mut Builder {
-        for (count, trace) in (first..).zip(&mut self.history.inputs[inputs]) {
+        for (count, trace) in (first..).zip(&mut self.history.inputs_mut()[inputs]) {
             trace.records.last_mut().unwrap().fields = Some(fields(&format!("value={count}")));
         }
         self
@@ -402,7 +412,7 @@ impl Builder {
 
     /// Judges all inputs, after the application has become idle.
     pub fn judge(&self, baseline: &Baseline) -> Judgment {
-        judge(baseline, &self.history, 0, self.history.inputs.len())
+        judge(baseline, &self.history, 0, self.history.inputs().len())
     }
 }
 
@@ -412,10 +422,8 @@ pub fn normal_run(pass: impl Fn(&mut Builder, Range<usize>)) -> History {
     for first in [0, COUNT] {
         pass(builder.inputs(COUNT), first..first + COUNT);
     }
-    History {
-        observed: Observed { passes: vec![COUNT], ..builder.history.observed },
-        ..builder.history
-    }
+    builder.history.observed.passes = vec![COUNT];
+    builder.history
 }
 
 pub fn destinations() -> BTreeSet<Destination> {

@@ -33,7 +33,7 @@ impl Outcome {
         for (position, input) in
             history.entity_of(input).enumerate().filter(|_| !scope.one_of.is_empty())
         {
-            for destination in destinations_of(&history.inputs[input]) {
+            for destination in destinations_of(&history.inputs()[input]) {
                 all.extend(scope.group_of(&destination).map(|group| Alternative {
                     group,
                     position,
@@ -62,7 +62,7 @@ impl Outcome {
 /// Describes alternatives that several steps of one entity reach without faults. That is right for
 /// two withdrawals and wrong for one order, so an invariant has to judge it.
 pub fn unjudged_alternatives(scope: &Scope, normal: &History) -> Option<UndecidedReason> {
-    (0..normal.inputs.len()).find_map(|input| {
+    (0..normal.inputs().len()).find_map(|input| {
         let outcome = Outcome::of(scope, normal, input);
         let step = |reached: &Alternative| {
             normal.copies_of(normal.entity_of(input).start + reached.position)
@@ -84,7 +84,7 @@ pub fn unjudged_alternatives(scope: &Scope, normal: &History) -> Option<Undecide
 
 /// Returns how many copies of an input have an output in a destination.
 pub fn copies_with(history: &History, input: usize, destination: &Destination) -> usize {
-    history.inputs[history.copies_of(input)]
+    history.inputs()[history.copies_of(input)]
         .iter()
         .filter(|trace| !trace.arrivals(destination).is_empty())
         .count()
@@ -107,11 +107,11 @@ impl Competition {
         }
         let mut all = vec![Shares::new(); count];
         for run in runs {
-            for (input, trace) in run.inputs.iter().enumerate() {
+            for (input, trace) in run.inputs().iter().enumerate() {
                 for destination in destinations_of(trace) {
                     let copies = run.copies_of(input);
                     let count_in = |trace: &Trace| trace.arrivals(&destination).len();
-                    if run.inputs[copies.clone()]
+                    if run.inputs()[copies.clone()]
                         .iter()
                         .all(|copy| count_in(copy) == count_in(trace))
                         || run.is_shared_by_steps(input, &destination)
@@ -161,7 +161,7 @@ fn share_of(
     destination: &Destination,
 ) -> RangeInclusive<usize> {
     let counts = runs.into_iter().flat_map(|run| {
-        (base..run.inputs.len())
+        (base..run.inputs().len())
             .step_by(count)
             .map(move |input| copies_with(run, input, destination))
     });

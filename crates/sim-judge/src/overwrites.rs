@@ -39,17 +39,17 @@ impl LatestRows {
     pub fn learn(history: &History, name: &Name) -> Option<LatestRows> {
         let table = history.table(name)?;
         let count =
-            *history.passes.first().filter(|count| (1..history.inputs.len()).contains(count))?;
+            *history.passes.first().filter(|count| (1..history.inputs().len()).contains(count))?;
         let owned = Vec::from_iter(
             table
                 .rows
                 .iter()
-                .filter(|row| matches!(row.inputs[..], [input] if input < history.inputs.len())),
+                .filter(|row| matches!(row.inputs[..], [input] if input < history.inputs().len())),
         );
         let mut rows = Vec::new();
-        for (input, trace) in history.inputs[..count].iter().enumerate() {
+        for (input, trace) in history.inputs()[..count].iter().enumerate() {
             let by_record_key = Vec::from_iter((0..owned.len()).filter(|row| {
-                trace.key.is_some() && history.inputs[owned[*row].inputs[0]].key == trace.key
+                trace.key.is_some() && history.inputs()[owned[*row].inputs[0]].key == trace.key
             }));
             let Some(call) = assignments(history, input, name).next() else {
                 rows.push(None);
@@ -84,18 +84,18 @@ impl LatestRows {
 
     /// Returns whether an input was never written, or its row has ended with an earlier one.
     pub fn is_missing(&self, history: &History, input: usize, table: &Destination) -> bool {
-        let trace = &history.inputs[input];
-        let has_row = |input: &usize| !history.inputs[*input].arrivals(table).is_empty();
+        let trace = &history.inputs()[input];
+        let has_row = |input: &usize| !history.inputs()[*input].arrivals(table).is_empty();
         if self.row_of(input).is_none() || has_row(&input) {
             return false;
         }
-        let mut later = self.inputs_of_row(input, input + 1..history.inputs.len());
+        let mut later = self.inputs_of_row(input, input + 1..history.inputs().len());
         let Some(next) = later.find(|other| !history.is_aborted(*other)) else {
             // Inputs with different keys or partitions have no order.
             let holder = self
                 .inputs_of_row(input, (0..input).rev())
                 .find(has_row)
-                .map(|holder| &history.inputs[holder]);
+                .map(|holder| &history.inputs()[holder]);
             return holder.is_none_or(|holder| {
                 holder.key == trace.key
                     && holder.partition == trace.partition
@@ -109,7 +109,7 @@ impl LatestRows {
         // The application may skip an input if it already has a newer one for the row.
         let committed =
             trace.records.iter().filter_map(|record| Some(history.commit_past(record)?.at)).max();
-        let replaced = history.inputs[next].fetches.first().map(|fetch| fetch.at);
+        let replaced = history.inputs()[next].fetches.first().map(|fetch| fetch.at);
         replaced.is_none() || committed.or(trace.fetches.last().map(|fetch| fetch.at)) < replaced
     }
 }
@@ -171,7 +171,7 @@ pub fn writes_of_entity<'a>(
 ) -> Vec<RowWrite<'a>> {
     let destination = Destination::Table(table.clone());
     let inputs = history.entity_of(entity);
-    let rows: usize = normal.inputs[normal.entity_of(base)]
+    let rows: usize = normal.inputs()[normal.entity_of(base)]
         .iter()
         .map(|trace| trace.arrivals(&destination).len())
         .sum();

@@ -53,7 +53,7 @@ pub fn inputs_in(time: Duration, per_input: Duration) -> usize {
 /// Returns the number of requests that the inputs of a run have caused.
 fn count_requests(history: &History) -> usize {
     let submissions = history
-        .inputs
+        .inputs()
         .iter()
         .filter(|trace| matches!(trace.submission, Some(Submission::Accepted { by: Some(_), .. })));
     history.batches.len()
@@ -64,7 +64,7 @@ fn count_requests(history: &History) -> usize {
 
 /// Returns whether the application sends fewer requests than it gets inputs.
 pub fn works_in_batches(baseline: &Baseline) -> bool {
-    count_requests(&baseline.history) < baseline.history.inputs.len()
+    count_requests(&baseline.history) < baseline.history.inputs().len()
 }
 
 /// Returns whether the next inputs after a fault wait for the outputs of the earlier ones. The
@@ -77,7 +77,7 @@ pub fn keeps_input_idle(baseline: &Baseline, fault: &Fault) -> bool {
         && fault.request == Api::Fetch
         && history.clock.is_simulated()
         && !history.has_outside_server
-        && history.inputs[0].submission.is_none()
+        && history.inputs()[0].submission.is_none()
         && baseline.can_repeat
         && !baseline.buffers
         && !history.steps.exist()
@@ -112,7 +112,7 @@ impl BacklogLimits {
             let count = u32::try_from(baseline.count()).unwrap_or(u32::MAX);
             real_time = real_time.min(history.unskipped / count);
         }
-        let size = (self.requests * history.inputs.len() / count_requests(history).max(1))
+        let size = (self.requests * history.inputs().len() / count_requests(history).max(1))
             .min(inputs_in(self.work, per_input))
             .min(inputs_in(self.real_work, real_time))
             .max(Pace::of(baseline).burst)

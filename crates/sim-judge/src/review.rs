@@ -67,13 +67,14 @@ impl<'a> Review<'a> {
                 aborted.map(|problem| problem.at).min()
             }
             Violation::Claim(Kind::Duplicated) if let Some(input) = judgment.forbidden.first() => {
-                Some(trial.history.inputs[*input].written)
+                Some(trial.history.inputs()[*input].written)
             }
             Violation::Claim(kind) => judgment.of(kind).map(|problem| problem.at).min(),
             Violation::Check => None,
-            Violation::Copies => {
-                self.extra_successes.first().map(|extra| trial.history.inputs[extra.input].written)
-            }
+            Violation::Copies => self
+                .extra_successes
+                .first()
+                .map(|extra| trial.history.inputs()[extra.input].written),
             Violation::Invariant(_) => bad_rows(&trial.history, trial.settled).map(|rows| rows.at),
         };
         round_at(&trial.rounds, at.unwrap_or(Instant::FAR))

@@ -16,8 +16,8 @@ use crate::diagnosis::diagnose;
 use crate::event::EventKind;
 use crate::fault::{Action, Fault};
 use crate::history::{
-    Batch, Commit, Destination, Fetch, Fields, History, Logged, Partition, Reader, Record, Reply,
-    Row, Table, Trace,
+    Batch, Commit, Destination, Fetch, Fields, History, Logged, Observation, Partition, Reader,
+    Record, Reply, Row, Table,
 };
 use crate::inputs::{add_column, token};
 use crate::instance::Instance;
@@ -44,7 +44,7 @@ pub enum Output {
 #[must_use]
 pub fn judge_trial(output: Output, inputs: usize, fails: bool) -> usize {
     let mut normal = Service::new(output).run(2 * COUNT, false);
-    normal.passes.push(COUNT);
+    normal.observed.passes.push(COUNT);
     let mut scope = Scope::default();
     if output == Output::Topic {
         scope.named.insert(Destination::Topic(OUTPUT.into()));
@@ -52,7 +52,8 @@ pub fn judge_trial(output: Output, inputs: usize, fails: bool) -> usize {
     let baseline =
         Baseline::with_scope([&normal, &normal], COUNT, scope).expect("the runs are equal");
     let mut service = Service::new(output);
-    service.history.lineage = baseline.history.lineage.for_trial();
+    let lineage = baseline.history.lineage().for_trial();
+    service.history = History::new(service.history.observed, lineage, false);
     service.add_event(EventKind::Fault(Fault::without_request(Action::Backlog, "app")));
     let mut history = service.run(inputs, fails);
     let kill = EventKind::Fault(Fault::without_request(Action::Kill, "app"));
@@ -85,7 +86,7 @@ impl Service {
     }
 
     fn tick(&mut self) -> Instant {
-        self.history.active += Duration::from_millis(1);
+        self.history.observed.active += Duration::from_millis(1);
         self.history.active
     }
 
@@ -105,7 +106,7 @@ impl Service {
         }
         if self.output == Output::Table {
             let at = self.tick();
-            self.history.set_tables([(OUTPUT.into(), Arc::new(self.table))].into(), at);
+            self.history.observe_tables([(OUTPUT.into(), Arc::new(self.table))].into(), at);
         }
         self.history
     }
@@ -113,7 +114,7 @@ impl Service {
     fn next_record(&mut self, topic: &str, input: usize) -> Record {
         let index = i32::try_from(input % PARTITIONS).expect("there are few partitions");
         let partition = Partition { topic: topic.into(), index };
-        let log = self.history.logs.entry(partition.clone()).or_default();
+        let log = self.history.observed.logs.entry(partition.clone()).or_default();
         let offset = log.end;
         log.end += 1;
         let key = (input % COUNT).try_into().ok();
@@ -123,15 +124,15 @@ impl Service {
     fn handle(&mut self, input: usize, writes: usize) {
         let record = self.next_record("orders", input);
         let topic = record.partition.topic.clone();
-        let key = format!("key-{}", input % COUNT);
-        let mut trace = Trace::new(record.at, Some(key.into()), record.partition.clone());
-        trace.fetches.push(Fetch {
-            at: self.tick(),
-            by: self.instance.clone(),
-            topic: topic.clone(),
+        let key = Some(format!("key-{}", input % COUNT).into());
+        let fetch = Fetch { at: self.tick(), by: self.instance.clone(), topic: topic.clone() };
+        self.history.observe(Observation::Input {
+            at: record.at,
+            key,
+            partition: record.partition.clone(),
         });
-        self.history.inputs.push(trace);
-        self.history.add_record(&record, &[input]);
+        self.history.observe(Observation::Fetched { fetch, inputs: vec![input] });
+        self.history.observe(Observation::Record { record: record.clone(), inputs: vec![input] });
         let mut fields = Fields::new();
         add_column(&mut fields, "id", Some(token(input).as_bytes()));
         add_column(&mut fields, "status", Some(b"paid"));
@@ -152,18 +153,22 @@ impl Service {
             has_generation: true,
         };
         let reader = Reader { process: "app".into(), topic, group: commit.group.clone() };
-        self.history.offsets.entry(reader).or_default().insert(commit.of.index, commit.offset);
-        self.history.commits.push(commit);
+        self.history
+            .observed
+            .offsets
+            .entry(reader)
+            .or_default()
+            .insert(commit.of.index, commit.offset);
+        self.history.observed.commits.push(commit);
     }
 
     fn send(&mut self, input: usize, fields: Arc<Fields>) {
         let record = Record { fields: Some(fields), ..self.next_record(OUTPUT, input) };
         let history = &mut self.history;
         let id = u64::try_from(history.batches.len()).expect("it has 64 bits");
-        history.add_record(&record, &[input]);
-        history.inputs[input].batches.push(history.observed.batches.len());
-        history.logged.insert(id, [(record.offset, Logged::Readable)].into());
-        history.batches.push(Batch {
+        history.observe(Observation::Record { record: record.clone(), inputs: vec![input] });
+        history.observed.logged.insert(id, [(record.offset, Logged::Readable)].into());
+        history.observed.batches.push(Batch {
             at: record.at,
             by: self.instance.clone(),
             to: record.partition,
@@ -177,6 +182,8 @@ impl Service {
             offset: Some(record.offset),
             response: Some(Reply { at: record.at, error: ErrorCode::None }),
         });
+        history
+            .observe(Observation::Sent { batch: history.batches.len() - 1, inputs: vec![input] });
     }
 
     fn call(&mut self, input: usize, fields: Arc<Fields>) {
@@ -204,7 +211,7 @@ impl Service {
             }
         };
         let at = self.tick();
-        let index = self.history.calls.len();
+        let index = self.history.calls().len();
         let call = Call {
             transaction: index.try_into().expect("it has 64 bits"),
             inputs: vec![input],
@@ -214,7 +221,7 @@ impl Service {
             committed: Some(at),
             ..Call::new(at, self.instance.clone(), operation)
         };
-        self.history.record_call(index, call, at);
+        self.history.observe(Observation::Call { at, index, call: call.into() });
     }
 }
 

@@ -5,6 +5,7 @@ use super::{Cause, Wording};
 
 #[rustfmt::skip]
 #[expect(clippy::wildcard_enum_match_arm, reason = "the catalog words the other causes")]
+#[expect(clippy::too_many_lines, reason = "it is a table")]
 pub const fn wording(cause: Cause) -> Wording {
     match cause {
         // generated

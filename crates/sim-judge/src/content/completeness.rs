@@ -48,7 +48,7 @@ pub struct InputIn<'a> {
 
 impl<'a> InputIn<'a> {
     fn trace(self) -> &'a Trace {
-        &self.history.inputs[self.input]
+        &self.history.inputs()[self.input]
     }
 
     fn writes(self, destination: &Destination) -> Vec<&'a Call> {
@@ -60,9 +60,9 @@ impl<'a> InputIn<'a> {
 impl Profile {
     pub fn new(runs: [&History; 2], count: usize, destination: &Destination) -> Profile {
         let mut profile = Profile::default();
-        for (input, trace) in runs.iter().flat_map(|run| run.inputs.iter().enumerate()) {
+        for (input, trace) in runs.iter().flat_map(|run| run.inputs().iter().enumerate()) {
             let base = input % count;
-            let normal = &runs[1].inputs[base];
+            let normal = &runs[1].inputs()[base];
             if trace.arrivals(destination).len() != normal.arrivals(destination).len() {
                 continue;
             }

@@ -253,7 +253,7 @@ impl Shape {
     /// Returns whether most keys of the first pass end the second with a value that they had not
     /// had, other than a time.
     fn accumulates(&self, run: &History, topic: &str) -> bool {
-        let Some(second) = run.passes.first().map(|input| run.inputs[*input].written) else {
+        let Some(second) = run.passes.first().map(|input| run.inputs()[*input].written) else {
             return true;
         };
         let mut earlier: BTreeMap<String, Vec<&Fields>> = BTreeMap::new();
@@ -287,16 +287,16 @@ impl Content {
             content.profiles.insert(destination.clone(), Profile::new(runs, count, destination));
         }
         for topic in judged.iter().filter_map(Destination::topic) {
-            for (input, (one, other)) in runs[0].inputs.iter().zip(&runs[1].inputs).enumerate() {
+            for (input, (one, other)) in runs[0].inputs().iter().zip(runs[1].inputs()).enumerate() {
                 let one = outputs(one, topic);
                 let other = outputs(other, topic);
                 if one.is_empty() || one.len() != other.len() {
                     continue;
                 }
                 let shape = content.with_tokens.entry(topic.clone()).or_default();
-                shape.has_ids = runs[1].lineage.follows(&Destination::Topic(topic.clone()));
+                shape.has_ids = runs[1].lineage().follows(&Destination::Topic(topic.clone()));
                 shape.widen((input, &one), (input, &other), Stability::Unstable);
-                let first = outputs(&runs[1].inputs[input % count], topic);
+                let first = outputs(&runs[1].inputs()[input % count], topic);
                 shape.widen((input % count, &first), (input, &other), Stability::Stateful);
             }
             if runs[1].is_fixed && runs[1].updates_in(topic).next().is_some() {
@@ -518,7 +518,7 @@ impl Content {
         let (shape, all): (_, Vec<&Fields>) = match change.input {
             Some(_) => (
                 &self.with_tokens[topic],
-                history.inputs.iter().flat_map(|trace| outputs(trace, topic)).collect(),
+                history.inputs().iter().flat_map(|trace| outputs(trace, topic)).collect(),
             ),
             None => (
                 &self.without_tokens[topic],

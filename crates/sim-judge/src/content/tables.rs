@@ -85,7 +85,7 @@ impl TableShape {
         shape.has_totals = table.rows.iter().any(|row| shape.input_of(row).is_none());
         let other = shape.columns(runs[0].table(name));
         let halfway =
-            shape.columns(runs[1].tables_after_first_pass.get(name).map(|table| &**table));
+            shape.columns(runs[1].tables_after_first_pass().get(name).map(|table| &**table));
         let tokens: BTreeSet<String> =
             table.rows.iter().flat_map(|row| &row.inputs).map(|input| token(*input)).collect();
         for (path, cells) in shape.columns(Some(table)) {
@@ -211,7 +211,7 @@ impl Content {
                     groups.entry(shape.input_of(row)).or_default()[side].push(row);
                 }
             }
-            let key = |row: &Row| key_of(&base.tables[name], row);
+            let key = |row: &Row| key_of(&base.tables()[name], row);
             for (input, [expected, found]) in groups {
                 // Too few or too many rows of an input are a loss or a duplicate.
                 let mut pairs: Vec<[Option<&Row>; 2]> = Vec::new();

@@ -187,7 +187,7 @@ pub fn of(history: &History, input: Option<usize>) -> Vec<Fact> {
     let mut calls: Vec<&Call> = input.iter().flat_map(|input| history.calls_of(*input)).collect();
     let removal = input.and_then(|input| outbox_removal(history, input));
     let transactions = Vec::from_iter(calls.iter().chain(&removal).map(|call| call.transaction));
-    let attributed = history.calls.iter().filter(|call| !call.inputs.is_empty());
+    let attributed = history.calls().iter().filter(|call| !call.inputs.is_empty());
     let mut of_others: BTreeSet<u64> = attributed.map(|call| call.transaction).collect();
     of_others.retain(|transaction| input.is_some() && !transactions.contains(transaction));
     let mut latest = BTreeMap::new();

@@ -25,9 +25,9 @@ impl Evidence<'_> {
     pub(super) fn input_for_check(&self) -> Option<usize> {
         let history = self.history;
         let fault = self.faults(None).next()?.0;
-        history.inputs.iter().position(|trace| redelivery(trace).is_some()).or_else(|| {
+        history.inputs().iter().position(|trace| redelivery(trace).is_some()).or_else(|| {
             let commits = CommitIndex::new(&history.commits);
-            history.inputs.iter().rposition(|trace| {
+            history.inputs().iter().rposition(|trace| {
                 let commit = trace.records.first().and_then(|record| commits.first_past(record));
                 commit.is_some_and(|commit| commit.at <= fault)
             })
@@ -40,7 +40,7 @@ impl Evidence<'_> {
     }
 
     pub(super) fn explain_check(&self) -> Option<Explanation> {
-        let refetch = self.history.inputs.iter().find_map(redelivery);
+        let refetch = self.history.inputs().iter().find_map(redelivery);
         let early_committer = self.early_committer().filter(|_| refetch.is_none());
         Symptoms { refetch, early_committer, ..self.symptoms() }.explain()
     }
@@ -57,7 +57,7 @@ impl Evidence<'_> {
         let check =
             self.checks(stopped, restarted).next().filter(|check| check.failure.is_some())?;
         let commits = CommitIndex::new(&history.commits);
-        let is_committed = history.inputs[..check.inputs].iter().all(|trace| {
+        let is_committed = history.inputs()[..check.inputs].iter().all(|trace| {
             let commit = trace.records.first().and_then(|record| commits.first_past(record));
             commit.is_some_and(|commit| commit.at <= stopped)
         });

@@ -66,11 +66,11 @@ impl<'a> Evidence<'a> {
     pub(super) fn wrong_table(&self, table: Option<&Name>) -> WrongTable<'a> {
         let history = self.history;
         let writes = history
-            .calls
+            .calls()
             .iter()
             .rev()
             .filter(|call| table.is_none_or(|table| call.operation.is_on_table(table)));
-        let is_undisturbed = !(0..history.inputs.len()).any(|input| history.is_disturbed(input));
+        let is_undisturbed = !(0..history.inputs().len()).any(|input| history.is_disturbed(input));
         WrongTable { writes: writes.collect(), is_named: table.is_some(), is_undisturbed }
     }
 }

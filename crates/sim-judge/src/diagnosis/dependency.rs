@@ -112,7 +112,7 @@ pub(super) struct RepeatedCall<'a> {
 /// Returns the committed call that deleted or marked the outbox row of an input.
 pub fn outbox_removal(history: &History, input: usize) -> Option<&Call> {
     let poll = history.calls_of(input).rfind(|call| is_poll(history, call, input))?;
-    let later = history.calls.iter().filter(|call| call.by == poll.by && call.at >= poll.at);
+    let later = history.calls().iter().filter(|call| call.by == poll.by && call.at >= poll.at);
     later.filter(|call| call.has_effect()).find(|call| {
         let changes_outbox = matches!(call.operation.access, Access::Delete | Access::Update)
             && call.operation.has_same_object(&poll.operation);
@@ -142,7 +142,7 @@ impl<'a> Evidence<'a> {
         if let Some(commit) = self.commit_at(input, step) {
             return Some(Completion { at: commit.at, by: &commit.by, commit: Some(commit) });
         }
-        let submission = self.history.inputs[input].submission.as_ref()?;
+        let submission = self.history.inputs()[input].submission.as_ref()?;
         let Submission::Accepted { at, by: Some(by) } = submission else { return None };
         let is_responder = step.is_none_or(|step| step.process == by.process() && !step.is_relay());
         is_responder.then_some(Completion { at: *at, by, commit: None })
@@ -151,7 +151,7 @@ impl<'a> Evidence<'a> {
     /// Returns the calls for an input since it reached a step.
     pub(super) fn calls_at(&self, input: usize, step: Option<Step<'a>>) -> Vec<&'a Call> {
         let topic = step.and_then(|step| step.input_topic());
-        let mut fetches = self.history.inputs[input].fetches.iter();
+        let mut fetches = self.history.inputs()[input].fetches.iter();
         let fetch = fetches.find(|fetch| Some(&fetch.topic) == topic);
         let normal: Vec<&Call> = self.baseline_calls(input).collect();
         self.history
@@ -174,7 +174,7 @@ impl<'a> Evidence<'a> {
         step: Option<Step<'a>>,
     ) -> Symptoms<'a> {
         let history = self.history;
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         let sent =
             history.batches_of(input).rfind(|batch| Some(&batch.to.topic) == destination.topic());
         if sent.is_some_and(|batch| self.is_lost_by_producer(batch)) {
@@ -240,7 +240,7 @@ impl<'a> Evidence<'a> {
             });
         let has_continued = !is_interrupted
             || has_finished
-            || history.calls.iter().any(|call| call.by == *done.by && call.at > done.at);
+            || history.calls().iter().any(|call| call.by == *done.by && call.at > done.at);
         let is_skipped = has_continued && failure.is_some_and(|failure| failure.at <= done.at);
         Some(Unwritten { input, step, done: *done, failed, is_unwritten, is_skipped })
     }
@@ -248,7 +248,7 @@ impl<'a> Evidence<'a> {
     /// Returns whether an output follows a poll of its input without faults.
     fn is_relayed(&self, input: usize, destination: &Destination) -> bool {
         let normal = self.normal_input(input);
-        let arrivals = self.baseline.history.inputs[normal].arrivals(destination);
+        let arrivals = self.baseline.history.inputs()[normal].arrivals(destination);
         let poll =
             self.baseline_calls(input).find(|call| is_poll(&self.baseline.history, call, normal));
         poll.is_some_and(|poll| arrivals.iter().all(|at| *at >= poll.at))
@@ -259,7 +259,7 @@ impl<'a> Evidence<'a> {
         let last = lost.calls.last().copied();
         let call = last.filter(|call| call.has_key_conflict).or(lost.write).or(last)?;
         let key = call.idempotency_key?;
-        let first = self.history.calls.iter().find(|other| {
+        let first = self.history.calls().iter().find(|other| {
             let has_same_key =
                 other.idempotency_key == Some(key) && other.operation == call.operation;
             has_same_key && other.at < call.at && other.has_effect()
@@ -316,7 +316,7 @@ impl<'a> Evidence<'a> {
                 && call.operation.has_same_object(&check.operation)
                 && call.operation.protocol != Protocol::Http;
             writes_checked_table
-                && !self.history.calls.iter().any(|work| {
+                && !self.history.calls().iter().any(|work| {
                     work.transaction == call.transaction
                         && work.operation != call.operation
                         && destination.is_written_by(work)
@@ -336,14 +336,14 @@ impl<'a> Evidence<'a> {
         step: Option<Step<'a>>,
     ) -> Option<&'a Call> {
         let history = self.history;
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         let fetch = trace.fetches.iter().rfind(|fetch| {
             fetch.by == *done.by
                 && fetch.at <= done.at
                 && done.commit.is_some_and(|commit| commit.of.topic == fetch.topic)
         });
         let since = fetch.map_or(trace.written, |fetch| fetch.at);
-        let calls = history.calls.iter().filter(|call| call.by == *done.by && call.at >= since);
+        let calls = history.calls().iter().filter(|call| call.by == *done.by && call.at >= since);
         let mut calls = calls.filter(|call| {
             call.inputs.contains(&input) || (call.inputs.is_empty() && call.at <= done.at)
         });
@@ -361,7 +361,7 @@ impl<'a> Evidence<'a> {
             let is_missing = step.is_some_and(|step| step.is_attempted_by(call));
             call.failure.is_some()
                 && (call.inputs.is_empty() || is_missing || !retries.clone().any(is_retry))
-                && !self.baseline.history.calls.iter().any(is_usual)
+                && !self.baseline.history.calls().iter().any(is_usual)
         })
     }
 
@@ -410,7 +410,7 @@ impl<'a> Evidence<'a> {
     fn explain_write_count(&self, table: Option<&Name>) -> Option<Explanation> {
         let history = self.history;
         let normal = &self.baseline.history;
-        let work = normal.calls.iter().filter(|call| !self.locks.is_used_by(call));
+        let work = normal.calls().iter().filter(|call| !self.locks.is_used_by(call));
         let operations: BTreeSet<&Operation> = work.map(|call| &call.operation).collect();
         let mut operations = operations.into_iter().filter(|operation| {
             operation.protocol == Protocol::Store
@@ -422,10 +422,10 @@ impl<'a> Evidence<'a> {
                 calls.filter(|call| call.operation == *operation && call.has_effect()).count()
             };
             // Only a fixed number of writes for each input shows whether one is missing.
-            let each = Some(count(normal) / normal.inputs.len())
-                .filter(|each| *each > 0 && each * normal.inputs.len() == count(normal))?;
+            let each = Some(count(normal) / normal.inputs().len())
+                .filter(|each| *each > 0 && each * normal.inputs().len() == count(normal))?;
             let destination = Destination::Table(operation.object.clone());
-            match count(history).cmp(&(each * history.inputs.len())) {
+            match count(history).cmp(&(each * history.inputs().len())) {
                 Ordering::Greater => Some(Explanation {
                     store: operation.product(),
                     ..self.explain_extra_write(destination)?
@@ -449,7 +449,7 @@ impl<'a> Evidence<'a> {
     /// Returns the inputs for which a transaction failed or was repeated, the latest first.
     fn interrupted_inputs(&self) -> impl Iterator<Item = usize> {
         let evidence = *self;
-        (0..self.history.inputs.len()).rev().filter(move |input| {
+        (0..self.history.inputs().len()).rev().filter(move |input| {
             evidence.history.calls_of(*input).count() != evidence.baseline_calls(*input).count()
                 || evidence.history.calls_of(*input).any(|call| call.failure.is_some())
         })
@@ -482,7 +482,7 @@ impl<'a> Evidence<'a> {
         {
             return Some(Explanation { input: Some(input), ..explanation });
         }
-        let mut calls = history.calls.iter().filter(|call| destination.is_written_by(call));
+        let mut calls = history.calls().iter().filter(|call| destination.is_written_by(call));
         let unfinished_write = calls.find(|call| call.committed.is_none());
         Symptoms { unfinished_write, unrepeated: unfinished_write, ..self.symptoms() }.explain()
     }

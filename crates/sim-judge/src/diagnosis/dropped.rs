@@ -33,7 +33,7 @@ impl<'a> Evidence<'a> {
         let commits =
             CommitIndex::new(self.history.commits.iter().filter(|commit| commit.group == *group));
         self.judgment.of(Kind::Lost).all(|problem| {
-            let trace = &self.history.inputs[problem.input];
+            let trace = &self.history.inputs()[problem.input];
             let record = trace.records.iter().find(|record| record.partition.topic == of.topic);
             let Some(commit) = record.and_then(|record| commits.first_past(record)) else {
                 return false;
@@ -51,7 +51,7 @@ impl<'a> Evidence<'a> {
 
     /// Returns the later inputs of the partition that only the committer has had, and delivered.
     pub(super) fn delivered_after(&self, loss: &Loss<'a>) -> impl Iterator<Item = usize> {
-        let inputs = &self.history.inputs;
+        let inputs = self.history.inputs();
         let by = &loss.commit.by;
         (loss.input + 1..inputs.len()).filter(move |later| {
             let mut fetches = inputs[*later].fetches.iter();
@@ -74,7 +74,7 @@ impl<'a> Evidence<'a> {
     pub(super) fn is_dropped(&self, loss: &Loss<'a>) -> bool {
         let Evidence { baseline, history, judgment, .. } = *self;
         let Some(fetch) = loss.fetches.first() else { return false };
-        let mut failed = history.calls.iter().filter(|call| call.failure.is_some());
+        let mut failed = history.calls().iter().filter(|call| call.failure.is_some());
         let has_failure =
             !self.is_orderly() || failed.any(|call| (fetch.at..=loss.commit.at).contains(&call.at));
         let has_begun = !loss.attempts.is_empty()

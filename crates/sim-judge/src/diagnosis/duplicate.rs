@@ -78,7 +78,7 @@ impl<'a> Evidence<'a> {
             .map(|batch| &batch.by)
             .find(|by| written.iter().filter(|batch| batch.by == **by).count() > 1);
         if let Some(by) = repeater {
-            let origin = &history.inputs[input].partition.topic;
+            let origin = &history.inputs()[input].partition.topic;
             written.retain(|batch| different_groups(history, [by, &batch.by], origin).is_none());
         }
         let [first, .., last] = written[..] else { return None };
@@ -98,7 +98,7 @@ impl<'a> Evidence<'a> {
     fn is_refetched(&self, input: usize, first: &Batch, last: &Batch) -> bool {
         let history = self.history;
         // In a backlog, an instance fetches many records that it never processes.
-        let fetches = history.inputs[input].fetches.iter().filter(|fetch| {
+        let fetches = history.inputs()[input].fetches.iter().filter(|fetch| {
             let is_earlier_in_process =
                 fetch.at <= last.at && fetch.by.process() == first.by.process();
             let is_by_writer = first.by != last.by || fetch.by == first.by;
@@ -108,7 +108,7 @@ impl<'a> Evidence<'a> {
         let is_retry = is_same_batch
             && first.acknowledged().is_none()
             && fetches.clone().all(|fetch| fetch.at <= first.at);
-        let normal = self.baseline.history.inputs[input % self.baseline.count()].fetches.iter();
+        let normal = self.baseline.history.inputs()[input % self.baseline.count()].fetches.iter();
         let normal = normal.filter(|fetch| fetch.by.process() == first.by.process()).count();
         fetches.count() > normal && !is_retry
     }
@@ -120,7 +120,7 @@ impl<'a> Evidence<'a> {
         batch: &Batch,
         end: Instant,
     ) -> Option<&Commit> {
-        let records = &self.history.inputs[input].records;
+        let records = &self.history.inputs()[input].records;
         self.history.commits.iter().find(|commit| {
             let is_in_transaction = commit.by == batch.by
                 && commit.transactional_id == batch.transactional_id
@@ -134,7 +134,7 @@ impl<'a> Evidence<'a> {
 
     /// Returns the symptoms of too many rows in a sink, whose writes are not visible.
     fn second_row(&self, input: usize) -> Option<Symptoms<'a>> {
-        let fetches = &self.history.inputs[input].fetches;
+        let fetches = &self.history.inputs()[input].fetches;
         let last = fetches.last()?;
         let same = Vec::from_iter(fetches.iter().filter(|fetch| fetch.topic == last.topic));
         (same.len() > 1).then(|| Symptoms {

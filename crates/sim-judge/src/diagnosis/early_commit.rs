@@ -36,7 +36,7 @@ pub(super) fn positions<'h>(
     step: &Step<'_>,
 ) -> BTreeMap<(&'h Partition, i64), usize> {
     let mut positions = BTreeMap::new();
-    for (input, trace) in history.inputs.iter().enumerate() {
+    for (input, trace) in history.inputs().iter().enumerate() {
         for record in &trace.records {
             if step.input_topic() == Some(&record.partition.topic) {
                 positions.insert((&record.partition, record.offset), input);
@@ -62,7 +62,7 @@ fn has_overlapping_writes(history: &History, step: &Step<'_>) -> bool {
 /// Returns whether an instance finished the call for an input while that for another had no result.
 fn passes_pending_call(history: &History, step: &Step<'_>) -> bool {
     let mut pending = BTreeMap::new();
-    history.calls.iter().filter(|call| step.is_attempted_by(call)).any(|call| {
+    history.calls().iter().filter(|call| step.is_attempted_by(call)).any(|call| {
         if call.committed.is_none() && call.failure.is_none() {
             pending.insert(&call.by, &call.inputs);
         }
@@ -152,10 +152,10 @@ impl Evidence<'_> {
         let Some(topic) = step.output_topic() else {
             return acknowledged >= attempts(normal, base, step).len();
         };
-        let expected = normal.inputs[base].outputs_in(topic).count().max(1);
+        let expected = normal.inputs()[base].outputs_in(topic).count().max(1);
         // One batch can have several of the records.
         acknowledged >= expected
             || (acknowledged == all.len()
-                && history.inputs[input].outputs_in(topic).count() >= expected)
+                && history.inputs()[input].outputs_in(topic).count() >= expected)
     }
 }

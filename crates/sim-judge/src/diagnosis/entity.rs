@@ -26,12 +26,12 @@ impl<'a> Entity<'a> {
         inputs: impl IntoIterator<Item = usize>,
         others: &[&Call],
     ) -> Entity<'a> {
-        let known = inputs.into_iter().filter(|input| *input < history.inputs.len());
+        let known = inputs.into_iter().filter(|input| *input < history.inputs().len());
         let inputs: BTreeSet<usize> = known.flat_map(|input| history.entity_of(input)).collect();
         let own = inputs.iter().flat_map(|input| history.calls_of(*input));
         let transactions: BTreeSet<u64> =
             own.chain(others.iter().copied()).map(|call| call.transaction).collect();
-        let calls = history.calls.iter().filter(|call| {
+        let calls = history.calls().iter().filter(|call| {
             transactions.contains(&call.transaction)
                 && (!call.has_tokens()
                     || call.inputs.iter().chain(&call.returned).any(|input| inputs.contains(input)))
@@ -45,7 +45,7 @@ impl<'a> Entity<'a> {
 
     fn facts_of(&self, input: usize) -> Vec<Fact> {
         let history = self.history;
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         let token = token(input);
         let mut facts = Vec::from_iter(timeline::submission(trace, input));
         for fetch in &trace.fetches {
@@ -79,7 +79,7 @@ impl<'a> Entity<'a> {
         for event in history.steps.events.iter().filter(|event| self.inputs.contains(&event.entity))
         {
             let destination =
-                Destination::Topic(history.inputs[event.entity].partition.topic.clone());
+                Destination::Topic(history.inputs()[event.entity].partition.topic.clone());
             facts.push(Fact::about(
                 event.at,
                 &destination,

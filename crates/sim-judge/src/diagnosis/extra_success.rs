@@ -20,7 +20,7 @@ fn copies(history: &History, input: usize) -> Entity<'_> {
         let mut named = call.inputs.iter().filter(|input| !names_only_entity(&call.sent, **input));
         let names_others =
             named.clone().next().is_some() && named.all(|input| !copies.contains(input));
-        names_others || call.at < history.inputs[copies.start].written
+        names_others || call.at < history.inputs()[copies.start].written
     });
     let mut others = BTreeSet::from_iter(of_other_steps.map(|call| call.transaction));
     // A transaction for a copy may also name an earlier input, such as the order that it pays.
@@ -51,13 +51,15 @@ pub fn diagnose_extra_success(
     let entity = Entity::new(history, [input], &[]);
     let writes = copies.calls.iter().filter_map(|call| call.committed);
     let sends = copies.batches().map(|batch| batch.acknowledged().unwrap_or(batch.at));
-    let responses =
-        copies.inputs.iter().filter_map(|copy| timeline::submission(&history.inputs[*copy], *copy));
+    let responses = copies
+        .inputs
+        .iter()
+        .filter_map(|copy| timeline::submission(&history.inputs()[*copy], *copy));
     let end = writes.chain(sends).chain(responses.map(|fact| fact.at)).max()?;
     let mut timeline = entity.timeline(end);
     timeline.extend(explanation.fact.clone());
     timeline.sort_by_key(|fact| fact.at);
-    let origin = Destination::Topic(history.inputs[input].partition.topic.clone());
+    let origin = Destination::Topic(history.inputs()[input].partition.topic.clone());
     let result = "more of these copies succeeded than do one after another";
     timeline.push(Fact::about(end, &origin, result.into(), true));
     let diagnosis =

@@ -62,7 +62,7 @@ impl<'a> Failure<'a> {
             last.extend(writes.first());
         }
         let related = history
-            .calls
+            .calls()
             .iter()
             .filter(|call| last.iter().any(|write| write.transaction == call.transaction));
         let entity = Entity::new(history, related.flat_map(|call| call.inputs.clone()), &last);
@@ -112,12 +112,12 @@ impl<'a> Failure<'a> {
         let Entity { history, inputs, .. } = &self.entity;
         let mut writes = Vec::from_iter(
             history
-                .calls
+                .calls()
                 .iter()
                 .rev()
                 .filter(|call| {
                     let table = &call.operation.object;
-                    let mut traces = inputs.iter().map(|input| &history.inputs[*input]);
+                    let mut traces = inputs.iter().map(|input| &history.inputs()[*input]);
                     let is_earlier_anonymous_write = call.has_effect()
                         && !call.has_tokens()
                         && call.committed <= Some(self.rows.at);
@@ -183,7 +183,7 @@ impl<'a> Failure<'a> {
         let is_total = (has_word("count") || has_word("sum")) && !has_word("having");
         if let Some(mistake) = mistake {
             diagnosis.fix = mistake;
-        } else if explanation.is_none() && is_total && history.inputs.is_empty() {
+        } else if explanation.is_none() && is_total && history.inputs().is_empty() {
             diagnosis.fix = COUNT.into();
         } else if explanation.is_none()
             && input.is_some_and(|input| history.steps.abandoned.contains(&input))

@@ -108,7 +108,7 @@ impl<'a> Evidence<'a> {
             return None;
         }
         let topic = step.and_then(|step| step.input_topic());
-        let records = self.history.inputs[input].records.iter();
+        let records = self.history.inputs()[input].records.iter();
         let records =
             records.filter(|record| topic.is_none_or(|topic| *topic == record.partition.topic));
         // The traffic does not show which of several groups leads to the output.
@@ -119,7 +119,7 @@ impl<'a> Evidence<'a> {
 
     fn loss(&self, input: usize, step: Option<Step<'a>>) -> Option<Loss<'a>> {
         let history = self.history;
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         let missing = missing(self.baseline, history, input);
         let commit = self.commit_at(input, step)?;
         let is_same_process = |instance: &Instance| instance.process() == commit.by.process();
@@ -148,7 +148,7 @@ impl<'a> Evidence<'a> {
         let output = &problem.destination;
         let step = self.failed_step(input, output);
         let destination = step.map_or_else(|| output.clone(), |step| step.destination(output));
-        let of_calls = if self.history.calls.is_empty() {
+        let of_calls = if self.history.calls().is_empty() {
             self.symptoms()
         } else {
             self.call_symptoms(input, &destination, step)
@@ -235,7 +235,7 @@ impl<'a> Evidence<'a> {
     }
 
     pub(super) fn passed_record(&self, loss: &Loss<'a>) -> Option<&'a Record> {
-        self.history.inputs[loss.input].records.iter().find(|record| loss.commit.passes(record))
+        self.history.inputs()[loss.input].records.iter().find(|record| loss.commit.passes(record))
     }
 
     pub(super) fn late_start(&self, loss: &Loss<'a>) -> Option<LateStart<'a>> {

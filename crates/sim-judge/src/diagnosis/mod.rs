@@ -303,7 +303,7 @@ pub fn diagnose_input(
     let locks = &Locks::of(&baseline.history);
     let evidence = Evidence { baseline, history, judgment, locks, chosen };
     if let Violation::Invariant(_) = violation
-        && let Some(rows) = bad_rows(history, history.inputs.len())
+        && let Some(rows) = bad_rows(history, history.inputs().len())
     {
         return evidence.diagnose_invariant(rows);
     } else if violation == Violation::Claim(Kind::Duplicated)
@@ -344,7 +344,7 @@ pub fn diagnose_input(
     if let Some(problem) = problem.filter(|problem| problem.kind == Kind::Reordered) {
         evidence.describe_order(&mut timeline, problem);
     }
-    let fetch = input.and_then(|input| history.inputs[input].fetches.last());
+    let fetch = input.and_then(|input| history.inputs()[input].fetches.last());
     if let Some(fetch) = fetch.filter(|_| cause == Cause::TableNotLoaded)
         && let Some(table) = evidence.unread_table(fetch)
     {
@@ -443,8 +443,8 @@ impl<'a> Evidence<'a> {
             }
             Kind::Reordered => format!("reached {names} after a later record with the same key"),
         };
-        let all = counted(history.inputs.len().try_into().unwrap_or(u64::MAX), "record");
-        let origins = join(history.inputs.iter().map(|trace| &trace.partition.topic));
+        let all = counted(history.inputs().len().try_into().unwrap_or(u64::MAX), "record");
+        let origins = join(history.inputs().iter().map(|trace| &trace.partition.topic));
         format!("{} of {all} of {origins} {effect}", judgment.count(kind))
     }
 
@@ -483,7 +483,7 @@ impl<'a> Evidence<'a> {
             },
             Violation::Claim(Kind::Changed) => {
                 let limit =
-                    if self.history.tables.is_empty() { self.max_examined() } else { MAX_ROWS };
+                    if self.history.tables().is_empty() { self.max_examined() } else { MAX_ROWS };
                 let mut changes = self.judgment.changes.iter().take(limit);
                 let change = changes.find(|change| self.explain_change(change).is_some());
                 ReportedProblem {
@@ -581,7 +581,11 @@ impl<'a> Evidence<'a> {
     }
 
     const fn max_examined(&self) -> usize {
-        if self.history.inputs.len() < MANY_INPUTS { MAX_EXAMINED } else { MAX_EXAMINED_UNDER_LOAD }
+        if self.history.inputs().len() < MANY_INPUTS {
+            MAX_EXAMINED
+        } else {
+            MAX_EXAMINED_UNDER_LOAD
+        }
     }
 
     fn actions(&self) -> impl Iterator<Item = Action> {

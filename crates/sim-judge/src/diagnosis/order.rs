@@ -40,7 +40,7 @@ impl Evidence<'_> {
 
     /// Returns the first later input with the same key whose output precedes that of an input.
     fn overtaker(&self, input: usize, topic: &str) -> Option<usize> {
-        let inputs = &self.history.inputs;
+        let inputs = self.history.inputs();
         let trace = &inputs[input];
         let record = trace.outputs_in(topic).next()?;
         (input + 1..inputs.len()).find(|later| {

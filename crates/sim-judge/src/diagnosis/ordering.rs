@@ -24,7 +24,7 @@ impl Delivered<'_> {
     /// Returns the input of another topic that shares a call with it, as an order does with its
     /// payment.
     pub(super) fn partner(self) -> Option<usize> {
-        let topic = |input: usize| &self.history.inputs[input].partition.topic;
+        let topic = |input: usize| &self.history.inputs()[input].partition.topic;
         let calls = self.history.calls_of(self.input).filter(|call| call.inputs.len() == 2);
         calls.flat_map(|call| call.inputs.clone()).find(|other| topic(*other) != topic(self.input))
     }
@@ -48,7 +48,7 @@ struct Overtaken<'a> {
 fn overtaken<'a>(history: &'a History, input: usize, copy: Delivered<'_>) -> Option<Overtaken<'a>> {
     let usual = copy.partner()?;
     let partner =
-        (input + usual).checked_sub(copy.input).filter(|at| *at < history.inputs.len())?;
+        (input + usual).checked_sub(copy.input).filter(|at| *at < history.inputs().len())?;
     let calls = early_calls(history, partner);
     let last = *calls.last().filter(|_| calls.len() > early_calls(copy.history, usual).len())?;
     Some(Overtaken { partner, early_call: last })
@@ -71,7 +71,7 @@ pub fn diagnose_race_without_faults(
     if let Some(Overtaken { partner, early_call }) = overtaken
         && explanation.cause == Cause::AssumedOrder
     {
-        let topic = Some(history.inputs[partner].partition.topic.to_string());
+        let topic = Some(history.inputs()[partner].partition.topic.to_string());
         inputs.push(partner);
         lag = Some(Fault { topic, ..Fault::without_request(Action::Lag, early_call.by.process()) });
     }

@@ -53,7 +53,7 @@ impl<'a> Evidence<'a> {
             format!("reached {destination} through an aborted record of {}", read.fetch.topic)
         };
         let count = judgment.forbidden.len();
-        let summary = format!("{count} of {} inputs {effect}", history.inputs.len());
+        let summary = format!("{count} of {} inputs {effect}", history.inputs().len());
         Some(Diagnosis {
             count: count.try_into().unwrap_or(u64::MAX),
             input: Some(input),
@@ -122,9 +122,9 @@ impl<'a> Evidence<'a> {
         let normal = &baseline.history;
         let base = problem.input % baseline.count();
         let entity = history.entity_of(problem.input);
-        let next = normal.inputs[normal.copies_of(base).end..normal.entity_of(base).end].first();
+        let next = normal.inputs()[normal.copies_of(base).end..normal.entity_of(base).end].first();
         let is_written_later = next.is_some_and(|next| {
-            normal.inputs[base].arrivals(&problem.destination).iter().any(|at| *at > next.written)
+            normal.inputs()[base].arrivals(&problem.destination).iter().any(|at| *at > next.written)
         });
         let follows_loss = self.judgment.of(Kind::Lost).any(|loss| {
             (entity.start..history.copies_of(problem.input).start).contains(&loss.input)

@@ -37,7 +37,7 @@ impl<'a> Evidence<'a> {
         input: usize,
         step: Option<Step<'a>>,
     ) {
-        let trace = &self.history.inputs[input];
+        let trace = &self.history.inputs()[input];
         let is_receiver = |name: &Instance| {
             step.is_none_or(|step| step.process == name.process() && !step.is_relay())
         };

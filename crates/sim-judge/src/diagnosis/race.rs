@@ -74,7 +74,7 @@ fn first_race<'a>(
     table: Option<&Name>,
 ) -> Option<Race<'a>> {
     let mut others: Vec<&Call> =
-        history.calls.iter().filter(|call| call.by != own[0].by && call.has_effect()).collect();
+        history.calls().iter().filter(|call| call.by != own[0].by && call.has_effect()).collect();
     others.sort_by_key(|call| call.committed);
     let longest = others.iter().filter_map(|call| Some(call.committed?.since(call.at))).max()?;
     own.iter().enumerate().find_map(|(index, &read)| {
@@ -144,7 +144,7 @@ impl<'a> Race<'a> {
                 && (call.transaction == write.transaction
                     || read.is_some_and(|read| call.transaction == read.transaction))
         };
-        let mut calls = Vec::from_iter(history.calls.iter().filter(is_own));
+        let mut calls = Vec::from_iter(history.calls().iter().filter(is_own));
         if calls.len() > MAX_SHOWN_CALLS {
             calls.retain(|call| {
                 std::ptr::eq(*call, write) || read.is_some_and(|read| std::ptr::eq(*call, read))
@@ -155,7 +155,7 @@ impl<'a> Race<'a> {
 
     fn interleaving(self, history: &'a History) -> Interleaving {
         let Race { read, other, write } = self;
-        let others = history.calls.iter().filter(|call| call.transaction != read.transaction);
+        let others = history.calls().iter().filter(|call| call.transaction != read.transaction);
         let other_read = read_before(&Vec::from_iter(others), other, write);
         let calls =
             [Race::handler(history, Some(read), write), Race::handler(history, other_read, other)];
@@ -256,7 +256,7 @@ impl<'a> Evidence<'a> {
     /// Returns a lost update in a table, or in any table.
     pub(super) fn race(&self, table: Option<&Name>) -> Option<Race<'a>> {
         let mut by_instance: BTreeMap<&Instance, Vec<&Call>> = BTreeMap::new();
-        for call in self.history.calls.iter().filter(|call| !self.locks.is_used_by(call)) {
+        for call in self.history.calls().iter().filter(|call| !self.locks.is_used_by(call)) {
             by_instance.entry(&call.by).or_default().push(call);
         }
         let races = by_instance.values().filter_map(|own| first_race(self.history, own, table));
@@ -274,7 +274,7 @@ impl<'a> Evidence<'a> {
             self.faults(None).filter(|(_, fault)| fault.action == Action::Race).last()?;
         let point = fault.call.as_ref()?;
         let since = self.history.round_start(at);
-        let calls = (self.history.calls.iter())
+        let calls = (self.history.calls().iter())
             .filter(|call| call.at >= since && !self.locks.is_used_by(call));
         mutual_race(&Vec::from_iter(calls.take(MAX_CALLS_AFTER_FAULT)), |write| {
             point.has_operation_of(write)

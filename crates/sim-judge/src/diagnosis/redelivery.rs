@@ -74,7 +74,7 @@ impl Handover<'_> {
 impl<'a> Evidence<'a> {
     fn redelivery(&self, input: usize, process: &str) -> Option<Redelivery<'a>> {
         let history = self.history;
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         let senders = history.batches_of(input).map(|batch| &batch.by);
         let callers = history.calls_of(input).filter(|call| call.has_effect()).map(|call| &call.by);
         let writers: BTreeSet<&Instance> =

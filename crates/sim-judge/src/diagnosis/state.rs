@@ -49,7 +49,7 @@ impl<'a> Evidence<'a> {
     /// its partition before.
     pub(super) fn successor(&self, first: usize, of: Option<&Instance>) -> Option<&'a Fetch> {
         let mut earlier: Vec<(&Partition, &Instance)> = Vec::new();
-        for trace in &self.history.inputs[first..] {
+        for trace in &self.history.inputs()[first..] {
             for fetch in deliveries(trace) {
                 let is_replaced = |(partition, by): &(&Partition, &Instance)| {
                     let is_previous_owner = **partition == trace.partition

@@ -47,7 +47,7 @@ impl<'a> Step<'a> {
         at: Instant,
         write: Write<'a>,
     ) -> Step<'a> {
-        let mut fetches = history.inputs[input].fetches.iter();
+        let mut fetches = history.inputs()[input].fetches.iter();
         let fetch = fetches.rfind(|fetch| fetch.by == *instance && fetch.at <= at);
         let since = fetch.map_or(Instant::ZERO, |fetch| fetch.at);
         let poll = history.calls_of(input).rfind(|call| {
@@ -143,7 +143,7 @@ impl<'a> Step<'a> {
 /// Returns whether a call found an input while it looked for any work. A lookup by a generated ID
 /// has no token either, but its values always choose the same input.
 pub fn is_poll(history: &History, call: &Call, input: usize) -> bool {
-    let mut similar = history.calls.iter().filter(|other| {
+    let mut similar = history.calls().iter().filter(|other| {
         let has_same_form = other.operation == call.operation
             && other.inputs.is_empty()
             && other.keys.len() == call.keys.len();
@@ -177,7 +177,7 @@ impl<'a> Evidence<'a> {
     pub(super) fn normal_input(&self, input: usize) -> usize {
         let baseline = self.baseline;
         let corresponding = input % baseline.count();
-        let mut candidates = [corresponding].into_iter().chain(0..baseline.history.inputs.len());
+        let mut candidates = [corresponding].into_iter().chain(0..baseline.history.inputs().len());
         let complete = candidates.find(|candidate| {
             baseline.expected(*candidate) == baseline.expected(input)
                 && missing(baseline, &baseline.history, *candidate).is_empty()
@@ -203,7 +203,7 @@ impl<'a> Evidence<'a> {
             let earlier = steps[..index].iter().filter(|other| other.write == step.write);
             let is_unfinished = match step.write {
                 Write::Record(topic) => {
-                    let records = self.history.inputs[input].outputs_in(topic);
+                    let records = self.history.inputs()[input].outputs_in(topic);
                     let contents: BTreeSet<u64> = records.map(|record| record.content).collect();
                     // One batch can have several of the outputs.
                     let is_last = steps[index + 1..].iter().all(|later| later.write != step.write);
@@ -249,8 +249,8 @@ impl<'a> Evidence<'a> {
     /// Returns whether a step normally follows the fetch of a record that was never written.
     fn lacks_record(&self, input: usize, writer: &Step<'_>, reader: &Step<'_>) -> bool {
         let Some(topic) = writer.output_topic() else { return false };
-        let mut fetches = self.baseline.history.inputs[self.normal_input(input)].fetches.iter();
-        self.history.inputs[input].outputs_in(topic).next().is_none()
+        let mut fetches = self.baseline.history.inputs()[self.normal_input(input)].fetches.iter();
+        self.history.inputs()[input].outputs_in(topic).next().is_none()
             && fetches.any(|fetch| {
                 let is_by_reader = fetch.topic == *topic && fetch.by.process() == reader.process;
                 is_by_reader && (writer.at..reader.at).contains(&fetch.at)

@@ -15,7 +15,7 @@ pub(super) fn write_error(call: &Call) -> Option<ErrorKind> {
 /// Returns whether a write for another input got a duplicate key in the transaction of a failed
 /// write.
 pub(super) fn has_duplicate_in_batch(history: &History, call: &Call) -> bool {
-    let mut batch = history.calls.iter().filter(|other| other.transaction == call.transaction);
+    let mut batch = history.calls().iter().filter(|other| other.transaction == call.transaction);
     write_error(call).is_some()
         && batch.any(|other| {
             let is_duplicate =

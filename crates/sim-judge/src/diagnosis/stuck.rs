@@ -48,7 +48,7 @@ impl<'a> Evidence<'a> {
         let input = *hang.inputs.first()?;
         let mut writes = self.history.calls_of(input).filter(|call| call.has_effect());
         writes.find(|call| call.at < hang.at)?;
-        let mut records = self.history.inputs[input].records.iter();
+        let mut records = self.history.inputs()[input].records.iter();
         if let Some(record) = records.find(|record| record.partition == hang.partition) {
             self.history.commits_past(record).first().filter(|commit| commit.at < hang.at)?;
         }
@@ -95,7 +95,7 @@ impl<'a> Evidence<'a> {
     pub(super) fn stuck_symptoms(&self) -> Symptoms<'a> {
         let hang = self.history.hang.as_ref().filter(|hang| hang.is_blocked);
         let blocked = hang.filter(|_| self.is_orderly()).and_then(|hang| {
-            let trace = &self.history.inputs[self.judgment.of(Kind::Stuck).next()?.input];
+            let trace = &self.history.inputs()[self.judgment.of(Kind::Stuck).next()?.input];
             let record =
                 trace.records.first().filter(|record| record.partition == hang.partition)?;
             Some(Blocked { hang, trace, record })
@@ -174,7 +174,7 @@ impl<'a> Evidence<'a> {
         if self.awaited_relay(hang).is_some() {
             return "the replication slot".into();
         }
-        let mut records = self.history.inputs[input].records.iter();
+        let mut records = self.history.inputs()[input].records.iter();
         let record = records.find(|record| record.partition.topic == hang.partition.topic);
         record.map_or("the application".into(), |record| {
             format!("{} at offset {}", record.partition, record.offset)
@@ -186,7 +186,7 @@ impl<'a> Evidence<'a> {
             .flat_map(|client| &client.last_requests)
             .filter(|(api, _)| !is_periodic(**api))
             .max_by_key(|(_, at)| **at);
-        let call = (self.history.calls.iter())
+        let call = (self.history.calls().iter())
             .rfind(|call| call.by == *instance && call.at <= hang.at)
             .filter(|call| request.is_none_or(|(_, at)| *at <= call.at));
         let last = if let Some(call) = call {

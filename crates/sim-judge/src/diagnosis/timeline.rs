@@ -124,7 +124,7 @@ pub fn of(
         facts.extend(errors(history, None));
     }
     if let Some(input) = input {
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         facts.extend(submission(trace, input));
         facts.extend(fetches(trace, input));
         facts.extend(starts_past(history, input));
@@ -331,7 +331,7 @@ pub(super) fn submission(trace: &Trace, input: usize) -> Option<Fact> {
 
 /// Returns where the instances began to read that passed an input without a commit.
 fn starts_past(history: &History, input: usize) -> impl Iterator<Item = Fact> {
-    let record = history.inputs[input].records.first().filter(|_| !history.has_reader(input));
+    let record = history.inputs()[input].records.first().filter(|_| !history.has_reader(input));
     history.clients.iter().filter_map(move |(by, client)| {
         let Record { partition, offset, .. } = record?;
         let start = client.starts.get(partition).filter(|start| start.offset > *offset)?;
@@ -516,7 +516,7 @@ fn is_reprocessed(history: &History, input: usize, batch: &Batch) -> bool {
     let first =
         history.batches_of(input).find(|first| first.by == batch.by && first.to == batch.to);
     first.and_then(Batch::acknowledged).is_some_and(|written| {
-        let mut fetches = history.inputs[input].fetches.iter();
+        let mut fetches = history.inputs()[input].fetches.iter();
         history.is_redelivered(input)
             && fetches
                 .any(|fetch| fetch.by == batch.by && written < fetch.at && fetch.at <= batch.at)
@@ -622,7 +622,7 @@ fn checks(history: &History) -> Vec<Fact> {
 /// Says what the destination has of the input in the end.
 pub(super) fn result(history: &History, problem: &Problem, at: Instant) -> Fact {
     let Problem { input, destination, .. } = problem;
-    let trace = &history.inputs[*input];
+    let trace = &history.inputs()[*input];
     let token = token(*input);
     let text = match (problem.kind, trace.arrivals(destination).len()) {
         _ if history.is_aborted(*input) => {

@@ -16,7 +16,7 @@ fn at_rest(run: &Finished) -> impl Iterator<Item = &Check> {
     let history = &run.history;
     // A fixed sequence does not wait between its passes.
     let earlier = history.passes.iter().copied().filter(|_| !history.is_fixed);
-    let last = (!matches!(run.end, End::Aborted(_))).then_some(history.inputs.len());
+    let last = (!matches!(run.end, End::Aborted(_))).then_some(history.inputs().len());
     earlier.chain(last).filter_map(|end| history.checks.iter().rfind(|check| check.inputs == end))
 }
 
@@ -28,7 +28,7 @@ fn time_to_pass(run: &Finished) -> Duration {
             .checks
             .iter()
             .find(|check| check.inputs == last.inputs && check.failure.is_none())?;
-        Some(first.started.since(history.inputs[..first.inputs].last()?.written))
+        Some(first.started.since(history.inputs()[..first.inputs].last()?.written))
     });
     times.max().unwrap_or_default()
 }
@@ -51,13 +51,13 @@ fn has_passed(runs: &[Finished]) -> bool {
 /// Returns whether the application has evidently accepted the form of the inputs.
 pub(super) fn has_worked(history: &History) -> bool {
     let mut topics =
-        history.inputs.iter().flat_map(Trace::outputs).map(|record| &record.partition.topic);
+        history.inputs().iter().flat_map(Trace::outputs).map(|record| &record.partition.topic);
     let has_written = topics
         .any(|topic| !Rule::RejectionName.matches(topic) && !Rule::StateTopic.matches(topic))
-        || history.inputs.iter().any(Trace::has_rows)
+        || history.inputs().iter().any(Trace::has_rows)
         || history.calls_since_first_input().any(Call::has_effect)
         || history.files.keys().any(|path| !Rule::LogFile.matches(path));
-    has_written && 2 * history.logged_errors.rejected_inputs < history.inputs.len()
+    has_written && 2 * history.logged_errors.rejected_inputs < history.inputs().len()
 }
 
 /// Returns a check whose failure is about the data. One that has never passed must exit with 1,

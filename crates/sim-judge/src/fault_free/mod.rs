@@ -81,10 +81,11 @@ pub fn in_replaced_run(baseline: &Baseline, run: &Finished) -> Option<UndecidedR
     if may_conflict || run.end != End::Settled || history.control.is_some() {
         return None;
     }
-    let mut judgment = judge(baseline, history, 0, history.inputs.len());
+    let mut judgment = judge(baseline, history, 0, history.inputs().len());
     // Its generated IDs were not followed, and its later passes may differ as in any run.
     judgment.problems.retain(|problem| {
-        problem.input < baseline.count() && !baseline.history.lineage.follows(&problem.destination)
+        problem.input < baseline.count()
+            && !baseline.history.lineage().follows(&problem.destination)
     });
     judgment.changes.clear();
     let Violation::Claim(kind) = *judgment.violations(&baseline.scope.claims).first()? else {

@@ -16,17 +16,17 @@ fn loss(run: &Finished, runs: &[Finished], scope: &Scope) -> Option<Diagnosis> {
     destinations.find_map(|destination| {
         (0..count).filter(|input| history.is_finished(*input)).find_map(|input| {
             let has_output = |trace: &Trace| !trace.arrivals(&destination).is_empty();
-            if history.inputs[history.entity_of(input)].iter().any(has_output) {
+            if history.inputs()[history.entity_of(input)].iter().any(has_output) {
                 return None;
             }
             let mut copies = runs.iter().flat_map(|Finished { history, .. }| {
-                let inputs = (input..history.inputs.len()).step_by(count);
+                let inputs = (input..history.inputs().len()).step_by(count);
                 inputs.map(move |input| Delivered { history, input })
             });
-            let trace = &history.inputs[input];
+            let trace = &history.inputs()[input];
             // Any other output may be a dead letter, or another right outcome.
             let copy = copies.find(|copy| {
-                let copy = &copy.history.inputs[copy.input];
+                let copy = &copy.history.inputs()[copy.input];
                 has_output(copy)
                     && trace
                         .outputs()

@@ -29,7 +29,7 @@ fn has_effect(trace: &Trace) -> bool {
 
 /// Returns the inputs that differ from one only in their tokens, starting with itself.
 fn later_copies(history: &History, input: usize) -> impl Iterator<Item = &Trace> {
-    history.inputs[input..]
+    history.inputs()[input..]
         .iter()
         .step_by(history.passes.first().copied().unwrap_or(usize::MAX).max(1))
 }
@@ -53,7 +53,7 @@ struct Tail<'a> {
 fn tails(run: &Finished) -> Vec<Tail<'_>> {
     let history = &run.history;
     let mut all = BTreeMap::new();
-    for (input, trace) in history.inputs.iter().enumerate() {
+    for (input, trace) in history.inputs().iter().enumerate() {
         let partition = &trace.partition;
         let tail = all.entry(partition).or_insert(Tail {
             run,
@@ -62,7 +62,7 @@ fn tails(run: &Finished) -> Vec<Tail<'_>> {
             is_whole_partition: true,
         });
         tail.inputs.push(input);
-        if history.inputs[history.entity_of(input)].iter().any(has_effect)
+        if history.inputs()[history.entity_of(input)].iter().any(has_effect)
             && (has_effect(trace) || history.is_finished(input))
         {
             tail.inputs.clear();
@@ -74,7 +74,7 @@ fn tails(run: &Finished) -> Vec<Tail<'_>> {
             && !tail.inputs.is_empty()
             && history.subscriptions.contains(topic)
             && history
-                .inputs
+                .inputs()
                 .iter()
                 .any(|trace| trace.partition.topic == *topic && has_effect(trace))
     });
@@ -92,7 +92,7 @@ impl Tail<'_> {
         let fetches =
             history.clients.values().filter_map(|client| client.last_fetches.get(self.partition));
         let end = history.active + self.run.idle;
-        let is_unread = self.inputs.iter().any(|input| history.inputs[*input].fetches.is_empty());
+        let is_unread = self.inputs.iter().any(|input| history.inputs()[*input].fetches.is_empty());
         !self.is_committed()
             && (is_unread || fetches.max().is_none_or(|at| end.since(*at) > MAX_FETCH_PAUSE))
     }
@@ -111,7 +111,7 @@ impl Tail<'_> {
         let Some(&count) = history.passes.first() else { return false };
         self.inputs[0] < count
             && self.inputs.last() >= Some(&count)
-            && history.inputs[count..].iter().any(has_effect)
+            && history.inputs()[count..].iter().any(has_effect)
     }
 
     fn is_suspicious(&self) -> bool {
@@ -127,7 +127,7 @@ impl Tail<'_> {
     /// Describes an instance with several members at once, if it has processed other partitions.
     fn idle_member(&self) -> Option<Fact> {
         let history = &self.run.history;
-        let mut later = history.inputs[self.inputs[0]..].iter();
+        let mut later = history.inputs()[self.inputs[0]..].iter();
         later.find(|trace| trace.partition.topic == self.partition.topic && has_effect(trace))?;
         idle_member_fact(history)
     }
@@ -166,13 +166,13 @@ fn diagnose(
     let count = u64::try_from(inputs.len()).ok()?;
     kind.bound(&scope.claims).filter(|bound| count > *bound)?;
     let input = inputs[0];
-    let topic = &history.inputs[input].partition.topic;
+    let topic = &history.inputs()[input].partition.topic;
     let effect = if kind == Kind::Lost {
         "were committed without an output"
     } else {
         "were never processed"
     };
-    let summary = format!("{count} of {} records of {topic} {effect}", history.inputs.len());
+    let summary = format!("{count} of {} records of {topic} {effect}", history.inputs().len());
     let mut timeline = timeline_of(history, input);
     let end = timeline.iter().map(|fact| fact.at).fold(history.active, Instant::max);
     let text = format!("input {} had no output; {evidence}", token(input));
@@ -199,9 +199,9 @@ pub(super) fn find<'a>(runs: &'a [Finished], scope: &Scope) -> Option<Failure<'a
 
 /// Returns whether a later input with the same key may have replaced one in their batch.
 fn may_be_superseded(history: &History, input: usize) -> bool {
-    let trace = &history.inputs[input];
+    let trace = &history.inputs()[input];
     let fetched = trace.fetches.first().map(|fetch| fetch.at);
-    history.inputs[input + 1..].iter().any(|later| {
+    history.inputs()[input + 1..].iter().any(|later| {
         later.key == trace.key && later.fetches.first().map(|fetch| fetch.at) == fetched
     })
 }
@@ -209,9 +209,9 @@ fn may_be_superseded(history: &History, input: usize) -> bool {
 /// Returns the committed inputs without any effect that had one in another run.
 fn dropped_inputs(run: &Finished, runs: &[Finished]) -> Vec<usize> {
     let history = &run.history;
-    let dropped = (0..history.inputs.len()).filter(|input| {
-        let mut same = runs.iter().filter_map(|other| other.history.inputs.get(*input));
-        !history.inputs[history.copies_of(*input)].iter().any(has_effect)
+    let dropped = (0..history.inputs().len()).filter(|input| {
+        let mut same = runs.iter().filter_map(|other| other.history.inputs().get(*input));
+        !history.inputs()[history.copies_of(*input)].iter().any(has_effect)
             && history.is_passed(*input)
             && same.any(has_effect)
     });
@@ -223,10 +223,10 @@ fn are_lost(run: &Finished, dropped: &[usize]) -> bool {
     let history = &run.history;
     let has_state = history.calls_since_first_input().any(|call| !call.has_tokens())
         || history.batches.iter().any(|batch| Rule::StateTopic.matches(&batch.to.topic));
-    let delivered = history.inputs.iter().filter(|trace| has_effect(trace)).count();
+    let delivered = history.inputs().iter().filter(|trace| has_effect(trace)).count();
     !has_state
         && is_undisturbed(run)
-        && 2 * delivered > history.inputs.len()
+        && 2 * delivered > history.inputs().len()
         && dropped.iter().any(|input| {
             !may_be_superseded(history, *input) && later_copies(history, *input).any(has_effect)
         })
@@ -253,10 +253,10 @@ pub(super) fn random_loss<'a>(runs: &'a [Finished], scope: &Scope) -> Option<Fai
 /// Describes a run in which repeated inputs have outputs at first, and then none any more. An
 /// application that removes duplicates would have dropped all of them.
 pub fn end_of_outputs(history: &History, count: usize) -> Option<UndecidedReason> {
-    let last = history.inputs.iter().rposition(has_effect).filter(|last| *last >= count)?;
-    let later = last + 1..history.inputs.len();
+    let last = history.inputs().iter().rposition(has_effect).filter(|last| *last >= count)?;
+    let later = last + 1..history.inputs().len();
     let dropped = later
-        .filter(|input| history.is_passed(*input) && has_effect(&history.inputs[input % count]))
+        .filter(|input| history.is_passed(*input) && has_effect(&history.inputs()[input % count]))
         .count();
     (dropped >= MIN_DROPPED).then(|| {
         ReasonId::OutputsEnd.with(format!(

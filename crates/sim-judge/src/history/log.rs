@@ -72,7 +72,7 @@ pub enum Observation {
         inputs: Vec<usize>,
     },
     FirstPassEnded,
-    /// The test has sent an input that had waited for the earlier steps of its entity.
+    /// The test has sent an input at another time or to another partition than it had planned.
     StepSent {
         input: usize,
         at: Instant,
@@ -187,12 +187,12 @@ impl ObservationLog {
     pub fn history(&self, lineage: Lineage) -> Result<History, InvalidLog> {
         let mut history =
             History { observed: self.observed.clone(), lineage, ..History::default() };
-        history.batches.iter_mut().for_each(|batch| batch.has_tokens = false);
-        history.logs.values_mut().for_each(|log| log.has_tokens = false);
+        history.observed.batches.iter_mut().for_each(|batch| batch.has_tokens = false);
+        history.observed.logs.values_mut().for_each(|log| log.has_tokens = false);
         for (number, observation) in self.observations.iter().enumerate() {
             history.apply(observation.clone()).ok_or(InvalidLog(number))?;
         }
-        history.active = self.observed.active;
+        history.observed.active = self.observed.active;
         history.journal = None;
         Ok(history)
     }
@@ -244,7 +244,12 @@ impl History {
                 self.inputs.get_mut(input)?.submission = Some(submission)
             }
             Observation::Response { at, route, inputs, fields } => {
-                self.lineage.bind(&route, Side::Response, &fields, &inputs, at)
+                self.lineage.bind(&route, Side::Response, &fields, &inputs, at);
+                if let [input] = inputs[..]
+                    && self.copies_of(input).len() > 1
+                {
+                    self.inputs.get_mut(input)?.response = Some(fields);
+                }
             }
             Observation::Fetched { fetch, inputs } => {
                 for input in inputs {
@@ -252,7 +257,7 @@ impl History {
                 }
             }
             Observation::Sent { batch, inputs } => {
-                self.batches.get_mut(batch)?.has_tokens = !inputs.is_empty();
+                self.observed.batches.get_mut(batch)?.has_tokens = !inputs.is_empty();
                 for input in inputs {
                     self.inputs.get_mut(input)?.batches.push(batch);
                 }

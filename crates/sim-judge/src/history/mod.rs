@@ -17,11 +17,12 @@ mod samples;
 mod steps;
 mod system;
 mod topics;
+mod views;
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
-use std::ops::{Deref, DerefMut, Range};
+use std::ops::{Deref, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,7 +39,8 @@ pub use self::errors::ErrorCounts;
 pub use self::evaluations::{BadRows, Evaluations, RestCheck};
 pub use self::extra::{ExtraKind, ExtraRecord};
 pub use self::hang::{Doubt, Hang, describe_duration};
-pub use self::log::{InvalidLog, Journal, Observation, ObservationLog};
+use self::log::Journal;
+pub use self::log::{InvalidLog, Observation, ObservationLog};
 pub use self::observed::{Control, Observed};
 pub use self::samples::{Conversion, Sample, TextForm, ValueType};
 pub use self::steps::{Slot, StepEvent, StepResult, Steps, names_only_entity};
@@ -133,6 +135,8 @@ pub struct Trace {
     pub partition: Partition,
     /// `None` for an input in a topic.
     pub submission: Option<Submission>,
+    /// The fields of the successful response, if it is one of several copies.
+    pub response: Option<Arc<Fields>>,
     /// The records with its token that a `read_committed` consumer can read, in the order in which
     /// they became readable. The first is the input itself, if that is in a topic.
     pub records: Vec<Record>,
@@ -447,14 +451,13 @@ pub struct ServerRole {
 pub struct History {
     pub observed: Observed,
     /// It is kept only if the trial is recorded.
-    pub journal: Option<Journal>,
-    pub inputs: Vec<Trace>,
-    pub updates: Vec<Update>,
-    pub calls: Vec<Call>,
-    pub tables: Tables,
-    /// Only a run without faults has these.
-    pub tables_after_first_pass: Tables,
-    pub lineage: Lineage,
+    journal: Option<Journal>,
+    inputs: Vec<Trace>,
+    updates: Vec<Update>,
+    calls: Vec<Call>,
+    tables: Tables,
+    tables_after_first_pass: Tables,
+    lineage: Lineage,
 }
 
 impl Deref for History {
@@ -465,12 +468,6 @@ impl Deref for History {
     }
 }
 
-impl DerefMut for History {
-    fn deref_mut(&mut self) -> &mut Observed {
-        &mut self.observed
-    }
-}
-
 impl Trace {
     pub const fn new(written: Instant, key: Option<Name>, partition: Partition) -> Trace {
         Trace {
@@ -478,6 +475,7 @@ impl Trace {
             key,
             partition,
             submission: None,
+            response: None,
             records: Vec::new(),
             rows: BTreeMap::new(),
             calls: BTreeSet::new(),
@@ -502,7 +500,19 @@ impl Trace {
 
     /// Returns the records with its token that the application wrote.
     pub fn outputs(&self) -> impl Iterator<Item = &Record> {
-        self.records.iter().skip(usize::from(self.submission.is_none()))
+        self.records.iter().skip(usize::from(self.is_in_log()))
+    }
+
+    /// Returns whether it is a record, and has become readable.
+    pub fn is_in_log(&self) -> bool {
+        self.submission.is_none()
+            && self.records.first().is_some_and(|record| record.fields.is_none())
+    }
+
+    /// An output that names only the entity can precede its first input, if another copy was first.
+    fn add_record(&mut self, record: Record) {
+        let is_input = record.fields.is_none() && self.submission.is_none() && !self.is_in_log();
+        self.records.insert(if is_input { 0 } else { self.records.len() }, record);
     }
 
     /// Returns when each of its outputs in a destination was first seen.
@@ -555,7 +565,7 @@ impl Trace {
 
 impl History {
     pub fn add_event(&mut self, at: Instant, instance: &Instance, kind: EventKind) {
-        self.events.push(Event { at, instance: instance.clone(), kind });
+        self.observed.events.push(Event { at, instance: instance.clone(), kind });
     }
 
     /// Returns the start of the round at some time. The faults of earlier rounds had ended by then.

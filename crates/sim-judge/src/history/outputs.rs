@@ -22,12 +22,12 @@ fn key_of<'a>(table: &Table, row: &'a Row) -> Vec<Option<&'a Field>> {
 }
 
 impl History {
-    pub fn add_record(&mut self, record: &Record, inputs: &[usize]) {
+    pub(crate) fn add_record(&mut self, record: &Record, inputs: &[usize]) {
         for input in inputs {
             let records = &mut self.inputs[*input].records;
             records.insert(records.partition_point(|other| other.at <= record.at), record.clone());
         }
-        self.logs.entry(record.partition.clone()).or_default().has_tokens = true;
+        self.observed.logs.entry(record.partition.clone()).or_default().has_tokens = true;
         if let Some(fields) = &record.fields {
             let topic = Destination::Topic(record.partition.topic.clone());
             self.lineage.bind(&topic, Side::Written, fields, inputs, record.at);
@@ -62,7 +62,7 @@ impl History {
     }
 
     /// Records the current rows of all tables. Returns whether any input has made progress.
-    pub fn set_tables(&mut self, mut tables: Tables, now: Instant) -> bool {
+    pub(crate) fn set_tables(&mut self, mut tables: Tables, now: Instant) -> bool {
         self.lineage.attribute_rows(&mut tables, now);
         self.follow_ids(now);
         self.keep_expired_rows(&mut tables, now);
@@ -136,7 +136,7 @@ impl History {
     }
 
     /// Records a new call, or the new state of a known one.
-    pub fn record_call(&mut self, index: usize, mut call: Call, now: Instant) {
+    pub(crate) fn record_call(&mut self, index: usize, mut call: Call, now: Instant) {
         let route = Destination::Route(call.operation.clone());
         let known = self.calls.get(index);
         let is_counted = known.is_some_and(|known| known.has_effect() && !known.inputs.is_empty());

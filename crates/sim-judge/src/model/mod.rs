@@ -85,7 +85,7 @@ pub fn is_for_dead_letters(name: &str) -> bool {
 impl Model {
     /// The first pass of each run has `count` inputs.
     pub fn new(runs: [&History; 2], count: usize, scope: &Scope) -> Model {
-        let records = runs[1].inputs.iter().flat_map(|trace| &trace.records);
+        let records = runs[1].inputs().iter().flat_map(|trace| &trace.records);
         let mut names = BTreeSet::from_iter(records.map(|record| &record.partition.topic));
         names.extend(runs[1].batches.iter().map(|batch| &batch.to.topic));
         names.extend(scope.named.iter().filter_map(Destination::topic));

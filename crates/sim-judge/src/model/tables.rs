@@ -46,11 +46,11 @@ fn role_of(history: &History, name: &Name) -> Choice<Role> {
     let mut kept = 0;
     let mut vanished = 0;
     // Only the first pass has had the time to be replaced.
-    let first_pass = history.passes.first().copied().unwrap_or(history.inputs.len());
-    for (input, trace) in history.inputs.iter().enumerate().take(first_pass) {
+    let first_pass = history.passes.first().copied().unwrap_or(history.inputs().len());
+    for (input, trace) in history.inputs().iter().enumerate().take(first_pass) {
         let mut calls = history.calls_of(input);
         // A later step may put its own token into the row of its entity.
-        let entity = &history.inputs[history.entity_of(input)];
+        let entity = &history.inputs()[history.entity_of(input)];
         if entity.iter().any(|trace| !trace.arrivals(&table).is_empty()) {
             kept += 1;
         } else if trace.has_deleted_row(&table)
@@ -63,7 +63,7 @@ fn role_of(history: &History, name: &Name) -> Choice<Role> {
     let is_overwritten = vanished > 0 && !has_deletes;
     // A state that is saved with DELETE and INSERT always has rows.
     let has_rows = |tables: &Tables| tables.get(name).is_some_and(|table| !table.rows.is_empty());
-    let is_replaced = has_rows(&history.tables) && has_rows(&history.tables_after_first_pass);
+    let is_replaced = has_rows(history.tables()) && has_rows(history.tables_after_first_pass());
     if history
         .steps
         .prepared_tables
@@ -85,20 +85,20 @@ fn role_of(history: &History, name: &Name) -> Choice<Role> {
 /// Returns the role of each table that changed while inputs arrived.
 pub fn of(history: &History) -> Roles {
     let mut names = BTreeSet::new();
-    for destination in history.inputs.iter().flat_map(|trace| trace.rows.keys()) {
+    for destination in history.inputs().iter().flat_map(|trace| trace.rows.keys()) {
         names.extend(destination.table());
     }
-    let earlier = &history.tables_after_first_pass;
-    let changed = history.tables.iter().filter(|(name, table)| earlier.get(*name) != Some(table));
+    let earlier = history.tables_after_first_pass();
+    let changed = history.tables().iter().filter(|(name, table)| earlier.get(*name) != Some(table));
     names.extend(changed.map(|(name, _)| name).filter(|_| !history.passes.is_empty()));
     if let Some(at_start) = &history.database.tables_at_start {
-        let tables = history.tables.iter();
+        let tables = history.tables().iter();
         let changed = tables.filter(|(name, table)| at_start.get(*name) != Some(table));
         names.extend(changed.map(|(name, _)| name));
     }
     let writes = history.calls_since_first_input().filter(|call| call.has_effect());
     for operation in writes.map(|call| &call.operation).collect::<BTreeSet<_>>() {
-        names.extend(history.tables.keys().filter(|name| operation.is_on_table(name)));
+        names.extend(history.tables().keys().filter(|name| operation.is_on_table(name)));
         let is_delete = (operation.protocol, operation.access) == (Protocol::Store, Access::Delete);
         if is_delete && !names.iter().any(|name| operation.is_on_table(name)) {
             names.insert(&operation.object);
@@ -111,7 +111,7 @@ pub fn of(history: &History) -> Roles {
 /// Returns the tables that keep tokens, and the routes that get any.
 pub fn sinks(history: &History) -> BTreeSet<Destination> {
     let tables = of(history).into_iter().filter(|(_, choice)| choice.role == Role::Sink);
-    let all = history.inputs.iter().flat_map(|trace| trace.rows.keys());
+    let all = history.inputs().iter().flat_map(|trace| trace.rows.keys());
     let routes = all.filter(|destination| matches!(destination, Destination::Route(_)));
     routes.cloned().chain(tables.map(|(name, _)| Destination::Table(name))).collect()
 }

@@ -30,7 +30,7 @@ fn history(writes: &[Write], is_atomic: bool) -> History {
     let mut tables = Tables::new();
     for input in 0..4 {
         let partition = Partition { topic: "orders".into(), index: 0 };
-        history.inputs.push(Trace::new(Instant::ZERO, None, partition));
+        history.inputs_mut().push(Trace::new(Instant::ZERO, None, partition));
         for (number, &write) in writes.iter().enumerate() {
             let (Marker(expiry) | Record(expiry) | Counter(expiry)) = write;
             let is_counter = matches!(write, Counter(_));
@@ -54,7 +54,7 @@ fn history(writes: &[Write], is_atomic: bool) -> History {
                 verb: "SET".into(),
                 object: number.to_string().into(),
             };
-            let index = history.calls.len();
+            let index = history.calls().len();
             let call = Call {
                 inputs,
                 transaction: if is_atomic { input } else { index }.try_into().unwrap(),
@@ -106,13 +106,13 @@ fn a_row_is_lost_only_if_it_disappears_before_it_expires() {
     let mut history = history(&[Record(MINUTE), Record(DAY)], false);
     history.set_tables(Tables::new(), Instant::ZERO + Duration::from_secs(61));
     let tables = ["0", "1"].map(|name| Destination::Table(name.into()));
-    assert_eq!(tables.map(|table| history.inputs[0].arrivals(&table).len()), [1, 0]);
+    assert_eq!(tables.map(|table| history.inputs()[0].arrivals(&table).len()), [1, 0]);
 }
 
 #[test]
 fn appends_and_sums_are_no_caches() {
     let mut history = history(&[Record(MINUTE), Counter(MINUTE), Record(None)], false);
-    for call in &mut history.calls {
+    for call in history.calls_mut() {
         call.overwrites = false;
         add_column(Arc::make_mut(&mut call.sent), "key", Some(b"sales"));
         add_column(Arc::make_mut(&mut call.sent), "amount", Some(b"25"));

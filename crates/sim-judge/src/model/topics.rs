@@ -60,8 +60,8 @@ fn is_state(history: &History, topic: &TopicName) -> bool {
 
 /// Returns whether a topic belongs to a framework. Its name is not enough if most inputs reach it.
 fn is_bookkeeping(history: &History, topic: &str) -> bool {
-    let inputs = history.inputs.iter().filter(|trace| trace.outputs_in(topic).next().is_some());
-    Rule::FrameworkTopic.matches(topic) && 2 * inputs.count() <= history.inputs.len()
+    let inputs = history.inputs().iter().filter(|trace| trace.outputs_in(topic).next().is_some());
+    Rule::FrameworkTopic.matches(topic) && 2 * inputs.count() <= history.inputs().len()
 }
 
 /// Returns the role of a topic that a framework writes for its own use.
@@ -79,8 +79,9 @@ fn is_countable(
     competition: &Competition,
     topic: &TopicName,
 ) -> bool {
-    let [one, other] = runs
-        .map(|run| Vec::from_iter(run.inputs.iter().map(|trace| trace.outputs_in(topic).count())));
+    let [one, other] = runs.map(|run| {
+        Vec::from_iter(run.inputs().iter().map(|trace| trace.outputs_in(topic).count()))
+    });
     let destination = Destination::Topic(topic.clone());
     (0..count).all(|input| {
         one[input] == other[input]
@@ -108,7 +109,7 @@ pub fn role_of(
         Choice::new(TopicRole::Step, Rule::ConsumedTopic)
     } else if is_countable {
         Choice::new(TopicRole::Output, Rule::TokensInTopic)
-    } else if history.inputs.iter().any(|trace| trace.partition.topic == *topic) {
+    } else if history.inputs().iter().any(|trace| trace.partition.topic == *topic) {
         Choice::new(TopicRole::Input, Rule::InputTopic)
     } else {
         Choice::new(TopicRole::Unknown, Rule::UncountableTopic)

@@ -155,12 +155,12 @@ fn is_secondary(
 ) -> bool {
     if cache.role != Role::Sink {
         return !results.is_empty()
-            || !history.updates.is_empty()
-            || history.inputs.iter().any(|trace| has_output(trace, results));
+            || !history.updates().is_empty()
+            || history.inputs().iter().any(|trace| has_output(trace, results));
     }
     let table = Destination::Table(cache.name.clone());
     let first_pass =
-        history.inputs.iter().take(history.passes.first().copied().unwrap_or(usize::MAX));
+        history.inputs().iter().take(history.passes.first().copied().unwrap_or(usize::MAX));
     first_pass
         .filter(|trace| trace.rows.contains_key(&table))
         .all(|trace| has_output(trace, results))
@@ -178,7 +178,7 @@ pub fn refine(history: &History, roles: &Roles) -> Roles {
         .collect();
     // Unless totals are compared, only the marker in their transaction shows a missing input.
     let needs_tokens =
-        !history.is_fixed && !history.inputs.iter().any(|trace| has_output(trace, &results));
+        !history.is_fixed && !history.inputs().iter().any(|trace| has_output(trace, &results));
     let mut refined = Roles::new();
     for usage in &all {
         let choice = if usage.role == Role::Emptied {

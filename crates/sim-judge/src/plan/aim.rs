@@ -62,7 +62,7 @@ fn states(
     let counts =
         |by: &Instance, at: Instant| by == instance || (by.process() == process && at <= stopped);
     for input in inputs {
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         let expected =
             writes(&baseline.history, input % baseline.count(), |by, _| by.process() == process);
         if expected.is_empty() || !trace.fetches.iter().any(|fetch| fetch.by == *instance) {
@@ -130,6 +130,6 @@ pub fn has_state(
     history: &History,
     instance: &Instance,
 ) -> bool {
-    let inputs = 0..history.inputs.len();
+    let inputs = 0..history.inputs().len();
     fault.state.is_none_or(|state| states(baseline, history, instance, inputs).contains(&state))
 }

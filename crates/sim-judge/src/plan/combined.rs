@@ -92,6 +92,6 @@ impl Planner<'_> {
     /// A topic that the application creates may have no second replica.
     pub(super) fn is_replicated(&self, topic: &str) -> bool {
         self.baseline.scope.named.contains(&Destination::Topic(topic.into()))
-            || self.baseline.history.inputs.iter().any(|input| *input.partition.topic == *topic)
+            || self.baseline.history.inputs().iter().any(|input| *input.partition.topic == *topic)
     }
 }

@@ -123,13 +123,13 @@ impl Planner<'_> {
     }
 
     fn has_input_topics(&self) -> bool {
-        self.baseline.history.inputs[0].submission.is_none()
+        self.baseline.history.inputs()[0].submission.is_none()
     }
 
     /// Returns the process that gets the inputs.
     fn receiver(&self) -> Option<&str> {
         let history = &self.baseline.history;
-        let fetch = history.inputs[0].fetches.first().filter(|_| self.has_input_topics());
+        let fetch = history.inputs()[0].fetches.first().filter(|_| self.has_input_topics());
         (fetch.map(|fetch| fetch.by.process()))
             .or(history.server.as_ref().map(|role| &*role.process))
             .or(history.events.first().map(|event| event.instance.process()))
@@ -241,7 +241,7 @@ impl Planner<'_> {
     /// No record has their last offset.
     fn start_before_marker(&self) -> Option<Vec<Fault>> {
         let format = self.at_receiver(CommittedTransactions)?;
-        let input = &self.baseline.history.inputs[0].partition.topic;
+        let input = &self.baseline.history.inputs()[0].partition.topic;
         let mut fetches = self.steady_requests(&format.process, Api::Fetch).into_iter();
         let fetch = fetches.find(|kind| kind.topic.as_ref() == Some(input))?;
         let kill = Fault { after_inputs: 1, last: true, ..fault_at(fetch, Kill, When::After) };
@@ -268,7 +268,7 @@ mod tests {
     use crate::plan::{Plan, Scope};
 
     fn essential(mut baseline: Baseline, scope: &Scope, actions: &[Action]) -> Vec<Case> {
-        baseline.history.clock = ClockKind::Simulated;
+        baseline.history.observed.clock = ClockKind::Simulated;
         let mut cases = Plan::new(&baseline, scope).cases;
         cases.retain(|case| {
             case.is_essential && case.faults.iter().map(|fault| &fault.action).eq(actions)

@@ -304,7 +304,7 @@ impl<'a> Planner<'a> {
     }
 
     fn works_without_commits(&self, process: &str) -> bool {
-        !self.baseline.commits(process) || self.baseline.history.inputs[0].submission.is_some()
+        !self.baseline.commits(process) || self.baseline.history.inputs()[0].submission.is_some()
     }
 
     fn is_simulated(&self) -> bool {

@@ -55,7 +55,7 @@ fn is_same_data(one: &Operation, other: &Operation) -> bool {
 /// Returns whether the handlers of other inputs may read or change the row of a call.
 fn is_shared(history: &History, call: &Call) -> bool {
     let [first, others @ ..] = &call.inputs[..] else { return true };
-    let topic = |input: &usize| &history.inputs[*input].partition.topic;
+    let topic = |input: &usize| &history.inputs()[*input].partition.topic;
     let is_of_entity = names_only_entity(&call.sent, *first) || history.entity_of(*first).len() > 1;
     call.operation.access != Access::Insert
         && (is_of_entity || others.iter().any(|other| topic(other) != topic(first)))
@@ -112,7 +112,8 @@ impl Planner<'_> {
     fn precedes_output(&self, group: &CallGroup<'_>, contended: &[CallGroup<'_>]) -> bool {
         let history = &self.baseline.history;
         let read = group.calls[group.calls.len() - 1];
-        let mut later = history.calls.iter().filter(|call| call.by == read.by && call.at > read.at);
+        let mut later =
+            history.calls().iter().filter(|call| call.by == read.by && call.at > read.at);
         let next = later.next();
         let is_contended =
             |call: &Call| contended.iter().any(|group| group.point.has_operation_of(call));
@@ -254,7 +255,7 @@ impl Planner<'_> {
         let mut faults = BTreeSet::new();
         let mut with_replies = BTreeSet::new();
         for input in 1..self.baseline.count() {
-            let [earlier, later] = &history.inputs[input - 1..=input] else { continue };
+            let [earlier, later] = &history.inputs()[input - 1..=input] else { continue };
             let topic = &earlier.partition.topic;
             let is_same_topic = *topic == later.partition.topic;
             let is_next = if history.steps.exist() {

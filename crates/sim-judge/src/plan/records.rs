@@ -46,7 +46,7 @@ pub enum Obstacle {
 impl Obstacle {
     pub fn find(baseline: &Baseline, fault: RecordFault) -> Option<Obstacle> {
         let Baseline { history, content, .. } = baseline;
-        let first = history.inputs.first()?;
+        let first = history.inputs().first()?;
         if fault.needs_topic() && first.submission.is_some() {
             return Some(Obstacle::NoTopic);
         }
@@ -71,7 +71,7 @@ impl Obstacle {
                 Some(Obstacle::FixedSequence)
             }
             RecordFault::AddPartitions(_) => {
-                let mut topics = history.inputs.iter().map(|trace| &trace.partition.topic);
+                let mut topics = history.inputs().iter().map(|trace| &trace.partition.topic);
                 let has_several = topics.any(|topic| *topic != first.partition.topic);
                 (has_several || !history.preloaded.is_empty()).then_some(Obstacle::Join)
             }

@@ -100,7 +100,7 @@ impl Recovery<'_> {
 
     fn calls(&self) -> Vec<Point> {
         let usual = groups(self.baseline.history.calls_since_first_input());
-        let calls = self.history.calls.iter().filter(|call| {
+        let calls = self.history.calls().iter().filter(|call| {
             self.time.contains(&call.at)
                 && call.occurrence == 1
                 && call.by.process() == self.fault.process

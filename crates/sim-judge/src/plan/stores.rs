@@ -23,7 +23,7 @@ impl Planner<'_> {
         // Otherwise the second is only a lost response.
         let may_lose_state = !history.database.unlogged_tables.is_empty()
             || history
-                .calls
+                .calls()
                 .iter()
                 .any(|call| call.has_asynchronous_commit || call.replication.is_some());
         let mut ranked = Vec::new();

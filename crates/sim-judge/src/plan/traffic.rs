@@ -46,7 +46,7 @@ pub fn lookup_timeout(history: &History) -> Duration {
 
 /// Returns whether a process looks up offsets long after its start, as it may to measure its lag.
 pub fn is_repeated_lookup(history: &History, kind: &RequestKind) -> bool {
-    let Some(first) = history.inputs.first() else { return false };
+    let Some(first) = history.inputs().first() else { return false };
     // A client also looks them up to recover from an error, and before it fetches a new partition.
     let starts = history.clients.values().flat_map(|client| client.starts.values());
     let times = history.events.iter().map(|event| event.at).chain(starts.map(|start| start.at));
@@ -57,9 +57,9 @@ pub fn is_repeated_lookup(history: &History, kind: &RequestKind) -> bool {
 /// Returns whether a process sends a kind of request while it handles inputs.
 pub fn is_steady(history: &History, kind: &RequestKind) -> bool {
     let is_same_process = |instance: &Instance| instance.process() == kind.process;
-    let first_input = history.inputs[0].written;
+    let first_input = history.inputs()[0].written;
     if kind.api == Api::Fetch {
-        let mut fetches = history.inputs.iter().flat_map(|trace| &trace.fetches);
+        let mut fetches = history.inputs().iter().flat_map(|trace| &trace.fetches);
         // A repartition topic may have no tokens, but its offsets are committed.
         let mut commits = history.commits.iter().filter(|commit| commit.at > first_input);
         let is_table = kind.topic.as_ref().is_some_and(|topic| history.preloaded.contains(topic));
@@ -83,5 +83,5 @@ pub fn is_steady(history: &History, kind: &RequestKind) -> bool {
 /// Returns the time from which the baseline no longer has the requests of a start.
 pub fn steady_since(baseline: &Baseline) -> Instant {
     let input = baseline.history.passes.first().copied().unwrap_or(baseline.count() / 2);
-    baseline.history.inputs[input].written
+    baseline.history.inputs()[input].written
 }

@@ -10,12 +10,12 @@ use crate::outcome::destinations_of;
 use crate::rules::Rule;
 use crate::tokens::{entity_number, token};
 
-/// The earlier variants are better evidence of a decision.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Value {
     Status(String),
-    /// Any other text or flag. A number is left out, because it is usually an amount or an ID.
+    /// Any other text or flag.
     Text(String),
+    Number(String),
     /// Whether the field is neither null, empty nor 0.
     IsSet(bool),
 }
@@ -23,8 +23,9 @@ pub enum Value {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effect {
     Output(Destination),
+    /// Without a destination, it is in the response to the copy.
     Field {
-        destination: Destination,
+        destination: Option<Destination>,
         value: Value,
         path: String,
     },
@@ -36,13 +37,18 @@ pub enum Effect {
 impl Effect {
     pub const fn destination(&self) -> Option<&Destination> {
         match self {
-            Effect::Output(destination) | Effect::Field { destination, .. } => Some(destination),
+            Effect::Output(destination) => Some(destination),
+            Effect::Field { destination, .. } => destination.as_ref(),
             Effect::Accepted | Effect::Rejected => None,
         }
     }
 
     pub fn path(&self) -> Option<&str> {
         if let Effect::Field { path, .. } = self { Some(path) } else { None }
+    }
+
+    pub const fn is_number(&self) -> bool {
+        matches!(self, Effect::Field { value: Value::Number(_), .. })
     }
 
     pub fn text(&self) -> Option<&str> {
@@ -59,22 +65,30 @@ impl Effect {
             Effect::Output(_) | Effect::Accepted | Effect::Rejected => 1,
             Effect::Field { value: Value::Text(_), .. } => 2,
             Effect::Field { value: Value::IsSet(_), .. } => 3,
+            Effect::Field { value: Value::Number(_), .. } => 4,
         }
     }
 
     /// Returns those of an input, without the outputs that name only its entity.
     pub fn all_of(history: &History, input: usize) -> BTreeSet<Effect> {
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         let mut effects = BTreeSet::new();
         effects.extend(trace.is_accepted().then_some(Effect::Accepted));
         effects.extend(trace.failure().map(|_| Effect::Rejected));
+        for (path, field) in trace.response.iter().flat_map(|fields| fields.iter()) {
+            effects.extend(values(history, input, path, field).map(|value| Effect::Field {
+                destination: None,
+                value,
+                path: path.clone(),
+            }));
+        }
         for destination in destinations_of(trace) {
             if history.is_shared_by_steps(input, &destination) {
                 continue;
             }
             for (path, field) in trace.fields_in(&destination).into_iter().flatten() {
                 effects.extend(values(history, input, path, field).map(|value| Effect::Field {
-                    destination: destination.clone(),
+                    destination: Some(destination.clone()),
                     value,
                     path: path.clone(),
                 }));
@@ -98,11 +112,13 @@ fn values(
         let template = text.replace(&token(input), "{token}").replace(&entity, "{entity}");
         if is_status(path, field) {
             Some(Value::Status(template))
+        } else if number(text).is_some() {
+            Some(Value::Number(template))
         } else {
-            (is_set && number(text).is_none()).then_some(Value::Text(template))
+            is_set.then_some(Value::Text(template))
         }
     });
-    let is_about_retries = Rule::RetryField.matches(path)
+    let is_about_retries = Rule::RetryField.matches(path.trim_start_matches("headers."))
         && !Rule::ErrorField.matches(path)
         && !is_status(path, field);
     exact.into_iter().chain([Value::IsSet(is_set)]).filter(move |_| !is_about_retries)
@@ -116,11 +132,16 @@ impl Display for Effect {
             Effect::Field { destination, value, path } => {
                 let name = field_name(path);
                 match value {
-                    Value::Status(text) | Value::Text(text) => write!(f, "had {name} = {text}"),
+                    Value::Status(text) | Value::Text(text) | Value::Number(text) => {
+                        write!(f, "had {name} = {text}")
+                    }
                     Value::IsSet(true) => write!(f, "had a value for {name}"),
                     Value::IsSet(false) => write!(f, "had no value for {name}"),
                 }?;
-                write!(f, " in {destination}")
+                match destination {
+                    Some(destination) => write!(f, " in {destination}"),
+                    None => f.write_str(" in the response"),
+                }
             }
             Effect::Accepted => f.write_str("were accepted"),
             Effect::Rejected => f.write_str("were rejected"),

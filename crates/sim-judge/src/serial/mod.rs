@@ -20,7 +20,7 @@ use crate::scope::Scope;
 
 /// Returns the first copy of each step that has several, for each entity.
 pub fn first_copies(history: &History) -> impl Iterator<Item = usize> {
-    let inputs = if history.steps.have_copies() { history.inputs.len() } else { 0 };
+    let inputs = if history.steps.have_copies() { history.inputs().len() } else { 0 };
     (0..inputs).filter(|input| {
         let copies = history.copies_of(*input);
         copies.start == *input && copies.len() > 1
@@ -31,13 +31,13 @@ pub fn first_copies(history: &History) -> impl Iterator<Item = usize> {
 /// were sent together, so the order of their first outputs decides.
 pub fn in_order(history: &History, input: usize) -> Vec<usize> {
     let mut copies = Vec::from_iter(history.copies_of(input));
-    copies.sort_by_key(|copy| (history.inputs[*copy].written, first_output(history, *copy)));
+    copies.sort_by_key(|copy| (history.inputs()[*copy].written, first_output(history, *copy)));
     copies
 }
 
 /// Returns when an input first had an output of its own, or a time in the far future.
 pub fn first_output(history: &History, input: usize) -> Instant {
-    let trace = &history.inputs[input];
+    let trace = &history.inputs()[input];
     let rows = trace.rows.iter().filter(|(table, _)| !history.is_shared_by_steps(input, table));
     let row_times = rows.flat_map(|(_, rows)| rows.seen.iter().copied());
     trace.outputs().map(|record| record.at).chain(row_times).min().unwrap_or(Instant::FAR)
@@ -85,9 +85,19 @@ impl StepTally {
     }
 
     /// Keeps only the best evidence in each destination.
-    fn successes(&self) -> Vec<Effect> {
+    fn successes(&self, step_topics: &BTreeSet<Destination>) -> Vec<Effect> {
         let all = self.effects.iter().filter(|(_, tally)| self.is_success(**tally));
-        let all = Vec::from_iter(all.map(|(effect, _)| effect));
+        let mut all = Vec::from_iter(all.map(|(effect, _)| effect));
+        // A number is usually an amount, so it counts only if nothing else shows the decision.
+        if !all.iter().all(|effect| effect.is_number()) {
+            all.retain(|effect| !effect.is_number());
+        }
+        // A later process may still decline what an earlier one has let pass.
+        let is_passed_on =
+            |effect: &Effect| effect.destination().is_some_and(|topic| step_topics.contains(topic));
+        if all.iter().any(|effect| effect.destination().is_some() && !is_passed_on(effect)) {
+            all.retain(|effect| !is_passed_on(effect));
+        }
         let best = all.iter().filter(|effect| {
             let mut others = all.iter().filter(|other| other.destination() == effect.destination());
             ***effect != Effect::Rejected && others.all(|other| other.rank() >= effect.rank())
@@ -119,7 +129,7 @@ pub struct SerialOutcomes {
     steps: BTreeMap<usize, StepOutcomes>,
     /// The most copies that had each effect, by the position of the first copy in its pass.
     limits: BTreeMap<usize, BTreeMap<Effect, usize>>,
-    /// Locks, outboxes, and the topics between processes.
+    /// Locks, outboxes and changelogs, which have no decisions.
     excluded: BTreeSet<Destination>,
     /// The calls that fail or find no row even though nothing competes.
     usual_failures: BTreeSet<Operation>,
@@ -136,7 +146,7 @@ impl SerialOutcomes {
         let mut outcomes = SerialOutcomes { count, ..SerialOutcomes::default() };
         let internal_tables = model.tables.iter().filter(|(_, choice)| choice.role != Role::Sink);
         outcomes.excluded.extend(internal_tables.map(|(name, _)| Destination::Table(name.clone())));
-        for role in [TopicRole::Step, TopicRole::State, TopicRole::Bookkeeping] {
+        for role in [TopicRole::State, TopicRole::Bookkeeping] {
             outcomes.excluded.extend(model.topics_with(role));
         }
         let is_ignored = |effect: &Effect| {
@@ -159,8 +169,10 @@ impl SerialOutcomes {
                 }
             }
         }
+        let step_topics = model.topics_with(TopicRole::Step).collect();
         for (position, tally) in tallies {
-            let step = StepOutcomes { successes: tally.successes(), usual: tally.usual() };
+            let step =
+                StepOutcomes { successes: tally.successes(&step_topics), usual: tally.usual() };
             outcomes.steps.insert(position, step);
         }
         outcomes

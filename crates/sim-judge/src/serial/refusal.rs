@@ -111,7 +111,7 @@ impl SerialOutcomes {
         let conflicts = self.conflicts(history, input);
         // A service may also notice a conflict in its memory, without any call.
         let has_client_error = |copy: usize| {
-            matches!(history.inputs[copy].submission, Some(Submission::Invalid { .. }))
+            matches!(history.inputs()[copy].submission, Some(Submission::Invalid { .. }))
                 && !history.entity_of(copy).any(|step| history.is_disturbed(step))
         };
         let mut refused = Vec::new();
@@ -134,6 +134,7 @@ impl SerialOutcomes {
                     Some(output) => {
                         conflicts.iter().any(|conflict| follows(history, conflict, copy, output))
                     }
+                    None if *effect != Effect::Rejected => !conflicts.is_empty(),
                     // An error after a write may leave the work half done, which must be judged.
                     None => own.len() == 1 && (has_client_error(copy) || !conflicts.is_empty()),
                 });

@@ -27,7 +27,7 @@ impl ExtraWrites {
             count: writes.len(),
             faults: describe_all(&Vec::from_iter(events.filter_map(Event::fault).cloned())),
             example: update
-                .filter(|_| !history.lineage.follows(destination))
+                .filter(|_| !history.lineage().follows(destination))
                 .and_then(|update| describe_fields(&update.fields)),
         }
     }
@@ -112,8 +112,8 @@ impl Survey<'_> {
     fn are_frequent(&self, destination: &Destination, writes: &[Write<'_>]) -> bool {
         let normal = &self.baseline.history;
         let end = normal.requests.values().copied().fold(normal.active, Instant::max);
-        let duration = end.since(normal.inputs.first().map_or(end, |trace| trace.written));
-        let mut arrivals: Vec<Instant> = (self.history.inputs.iter())
+        let duration = end.since(normal.inputs().first().map_or(end, |trace| trace.written));
+        let mut arrivals: Vec<Instant> = (self.history.inputs().iter())
             .filter_map(|trace| trace.arrivals(destination).first().copied())
             .collect();
         arrivals.sort_unstable();
@@ -122,10 +122,10 @@ impl Survey<'_> {
             let outputs = arrivals.partition_point(|at| *at <= write.at);
             let is_early = self
                 .history
-                .inputs
+                .inputs()
                 .first()
                 .is_some_and(|trace| write.at < trace.written + duration / 2);
-            if is_early && outputs <= normal.inputs.len() / 2 {
+            if is_early && outputs <= normal.inputs().len() / 2 {
                 return true;
             }
             let occasions = by_instance.entry(write.by).or_default();
@@ -135,7 +135,8 @@ impl Survey<'_> {
         }
         by_instance.values().flat_map(|occasions| occasions.windows(MIN_OCCASIONS)).any(|window| {
             let [first, .., last] = window else { return false };
-            last.at.since(first.at) < duration && last.outputs - first.outputs < normal.inputs.len()
+            last.at.since(first.at) < duration
+                && last.outputs - first.outputs < normal.inputs().len()
         })
     }
 }

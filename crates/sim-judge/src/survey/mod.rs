@@ -82,7 +82,7 @@ impl Inventory {
     /// Lists the writes without faults.
     pub fn of_baseline(baseline: &Baseline) -> Inventory {
         let history = &baseline.history;
-        let mut survey = Survey::run(baseline, history, history.inputs.len(), false);
+        let mut survey = Survey::run(baseline, history, history.inputs().len(), false);
         for destination in &baseline.judged {
             let subject = Subject::Output(destination.clone());
             let status = survey.counted(destination);
@@ -124,7 +124,7 @@ impl<'a> Survey<'a> {
         is_trial: bool,
     ) -> Survey<'a> {
         let batches = history.batches.iter().filter(|batch| batch.has_tokens);
-        let calls = history.calls.iter().filter(|call| !call.inputs.is_empty()).map(Write::of);
+        let calls = history.calls().iter().filter(|call| !call.inputs.is_empty()).map(Write::of);
         let mut first_outputs = BTreeMap::new();
         for write in calls.chain(batches.map(|batch| Write { at: batch.at, by: &batch.by })) {
             let first = first_outputs.entry(write.by).or_insert(write.at);
@@ -170,7 +170,7 @@ impl<'a> Survey<'a> {
     /// Returns whether a write was made while its instance started.
     pub fn is_at_start(&self, write: Write<'_>) -> bool {
         let is_before_inputs =
-            self.history.inputs.first().is_none_or(|trace| write.at < trace.written);
+            self.history.inputs().first().is_none_or(|trace| write.at < trace.written);
         let is_before_outputs = self.first_outputs.get(write.by).is_none_or(|at| write.at < *at);
         is_before_inputs || (self.is_trial && is_before_outputs)
     }
@@ -182,13 +182,13 @@ impl<'a> Survey<'a> {
     /// Returns whether a write must belong to an input by now. In a round that has not ended, its
     /// ID may be in a row that was never read.
     pub fn needs_input(&self, write: Write<'_>) -> bool {
-        self.history.inputs.get(self.settled).is_none_or(|trace| write.at < trace.written)
+        self.history.inputs().get(self.settled).is_none_or(|trace| write.at < trace.written)
             && !self.may_be_for_bad_record(write)
     }
 
     /// Returns the status of a destination in which outputs are counted.
     pub fn counted(&self, destination: &Destination) -> Status {
-        Status::Judged(match self.history.lineage.links().describe(destination) {
+        Status::Judged(match self.history.lineage().links().describe(destination) {
             _ if self.baseline.steps.contains(destination) => Method::Step,
             Some(id) => Method::Ids(id),
             None if *destination == Destination::Sink && self.baseline.total(destination) == 0 => {
@@ -203,7 +203,7 @@ impl<'a> Survey<'a> {
         let Survey { baseline, history, .. } = *self;
         // No fault explains the output of an input that was delivered once, and had all others.
         let is_normal = |input: &usize| {
-            let trace = &history.inputs[*input];
+            let trace = &history.inputs()[*input];
             !trace.arrivals(destination).is_empty()
                 && !history.is_disturbed(*input)
                 && missing(baseline, history, *input)
@@ -214,7 +214,8 @@ impl<'a> Survey<'a> {
             Status::Judged(Method::Alternative)
         } else if self.is_for_refusals(destination) {
             Status::Judged(Method::Refusals)
-        } else if 2 * (0..history.inputs.len()).filter(is_normal).count() > history.inputs.len() {
+        } else if 2 * (0..history.inputs().len()).filter(is_normal).count() > history.inputs().len()
+        {
             Status::Unknown(Gap::Late)
         } else if let Destination::Route(_) = destination {
             Status::Unknown(Gap::OnlyAfterFault)
@@ -247,7 +248,7 @@ impl<'a> Survey<'a> {
     /// Returns whether an input lacks an output, and has a record in a topic, but no dead letter.
     fn is_only_mentioned(&self, input: usize, topic: &str) -> bool {
         let Survey { baseline, history, .. } = *self;
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         trace.outputs_in(topic).next().is_some()
             && trace.failure().is_none()
             && !diversions(baseline, history, input)
@@ -262,7 +263,7 @@ impl<'a> Survey<'a> {
         let mut extra = others.to_vec();
         extra.retain(|write| self.needs_input(*write) && (is_new || !self.is_at_start(*write)));
         let has_others = !extra.is_empty();
-        let mut inputs = self.history.inputs.iter();
+        let mut inputs = self.history.inputs().iter();
         let has_inputs = inputs.any(|trace| !trace.arrivals(destination).is_empty());
         let is_counted =
             self.baseline.judged.contains(destination) || self.baseline.steps.contains(destination);
@@ -288,7 +289,7 @@ impl<'a> Survey<'a> {
     fn add_topics(&mut self) {
         let history = self.history;
         let mut topics: BTreeMap<&TopicName, Vec<Write<'_>>> = BTreeMap::new();
-        let without_input = history.lineage.batches_without_input();
+        let without_input = history.lineage().batches_without_input();
         let instances: BTreeSet<&Instance> =
             history.events.iter().map(|event| &event.instance).collect();
         for (index, batch) in history.batches.iter().enumerate() {
@@ -380,7 +381,7 @@ impl<'a> Survey<'a> {
 
     fn add_calls(&mut self) {
         let mut operations: BTreeMap<&Operation, Vec<&Call>> = BTreeMap::new();
-        for call in &self.history.calls {
+        for call in self.history.calls() {
             operations.entry(&call.operation).or_default().push(call);
         }
         for (operation, calls) in operations {
@@ -459,7 +460,7 @@ impl<'a> Survey<'a> {
         let mut statuses = written.iter().filter_map(|subject| self.inventory.entries.get(subject));
         let has_output = statuses.any(|status| !matches!(status, Status::Exempt(_)));
         let takes_inputs = history.server.as_ref().is_some_and(|server| server.process == process);
-        let mut fetches = history.inputs.iter().flat_map(|trace| &trace.fetches);
+        let mut fetches = history.inputs().iter().flat_map(|trace| &trace.fetches);
         let sees_inputs =
             fetches.any(|fetch| is_own(&fetch.by)) || calls.iter().any(|call| call.has_tokens());
         if has_output || takes_inputs || self.scope.processes.len() == 1 {

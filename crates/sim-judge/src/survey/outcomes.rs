@@ -26,7 +26,7 @@ impl<'a> Decisions<'a> {
             return None;
         }
         let mut all = Vec::new();
-        for trace in &history.inputs[copies] {
+        for trace in &history.inputs()[copies] {
             if trace.failure().is_some() {
                 return None;
             }
@@ -51,7 +51,7 @@ impl Survey<'_> {
 
     /// Returns whether only inputs with another alternative of `one-of` reach a destination.
     pub(super) fn is_for_other_outcome(&self, destination: &Destination) -> bool {
-        let inputs = &self.history.inputs;
+        let inputs = self.history.inputs();
         let mut reached =
             (0..self.settled).filter(|input| !inputs[*input].arrivals(destination).is_empty());
         self.scope.group_of(destination).is_some()
@@ -61,7 +61,7 @@ impl Survey<'_> {
     pub(super) fn is_for_refusals(&self, destination: &Destination) -> bool {
         let Survey { baseline, history, .. } = *self;
         let mut reached = (0..self.settled)
-            .filter(|input| !history.inputs[*input].arrivals(destination).is_empty());
+            .filter(|input| !history.inputs()[*input].arrivals(destination).is_empty());
         history.steps.have_copies()
             && reached.all(|input| baseline.refused_copies(history, input).contains(&input))
     }
@@ -70,7 +70,7 @@ impl Survey<'_> {
     fn do_copies_differ(&self, destination: &Destination) -> bool {
         let normal = &self.baseline.history;
         let values = |input: usize| {
-            let fields = normal.inputs[input].fields_in(destination).into_iter().flatten();
+            let fields = normal.inputs()[input].fields_in(destination).into_iter().flatten();
             Vec::from_iter(
                 fields.filter_map(|(_, field)| Some(field.text()?.replace(&token(input), ""))),
             )
@@ -101,7 +101,7 @@ impl Survey<'_> {
         if !normal.steps.have_copies() {
             return false;
         }
-        let usual: BTreeSet<Decisions<'_>> = (0..normal.inputs.len())
+        let usual: BTreeSet<Decisions<'_>> = (0..normal.inputs().len())
             .filter_map(|input| Decisions::of(normal, input, destination))
             .collect();
         let known: BTreeSet<_> = usual.iter().flat_map(|decisions| &decisions.0).collect();

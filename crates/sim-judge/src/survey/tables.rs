@@ -39,7 +39,7 @@ impl Survey<'_> {
     pub(super) fn add_tables(&mut self) {
         let Survey { baseline, history, scope, .. } = *self;
         let names: BTreeSet<&Name> =
-            history.tables.keys().chain(baseline.model.tables.keys()).collect();
+            history.tables().keys().chain(baseline.model.tables.keys()).collect();
         for name in names {
             if let Some(status) = self.table(name) {
                 self.add(Subject::Output(Destination::Table(name.clone())), status);
@@ -57,7 +57,7 @@ impl Survey<'_> {
             let is_waived = scope.ignored.has_table(&operation.object);
             return (!is_waived).then_some(Status::Unknown(Gap::Foreign));
         }
-        let mut tables = history.tables.keys().chain(baseline.model.tables.keys());
+        let mut tables = history.tables().keys().chain(baseline.model.tables.keys());
         let is_listed = tables.any(|table| operation.is_on_table(table))
             || scope.ignored.has_table(&operation.object);
         let has_effect =
@@ -67,7 +67,7 @@ impl Survey<'_> {
 
     /// Returns the statements that changed a table after their instance had started.
     pub(super) fn changes<'b>(&'b self, table: &'b str) -> impl Iterator<Item = &'b Call> {
-        self.history.calls.iter().filter(move |call| {
+        self.history.calls().iter().filter(move |call| {
             call.has_effect()
                 && call.may_change_values()
                 && call.operation.is_on_table(table)
@@ -164,11 +164,11 @@ impl Survey<'_> {
         let normal = &self.baseline.history;
         let others = rows_without_input(self.history.table(name));
         let has_others = if self.is_trial {
-            self.settled == self.history.inputs.len()
+            self.settled == self.history.inputs().len()
                 && others.len() > rows_without_input(normal.table(name)).len()
                 && !self.has_rows_of_bad_records(name)
         } else {
-            let halfway = normal.tables_after_first_pass.get(name);
+            let halfway = normal.tables_after_first_pass().get(name);
             halfway.is_some_and(|table| rows_without_input(Some(table)) != others)
         };
         if let Some(change) = self.changed_column(&destination) {
@@ -193,7 +193,7 @@ impl Survey<'_> {
         // These depend on earlier inputs, as when the stock runs out.
         let mut without_faults = BTreeSet::new();
         for input in 0..self.settled {
-            if self.history.inputs[input].failure().is_some()
+            if self.history.inputs()[input].failure().is_some()
                 || self.history.steps.abandoned.contains(&self.history.entity_of(input).start)
             {
                 continue;
@@ -219,7 +219,7 @@ impl Survey<'_> {
     fn emptied(&self, name: &Name) -> Status {
         let history = self.history;
         let table = Destination::Table(name.clone());
-        let has_row = |input: usize| !history.inputs[input].arrivals(&table).is_empty();
+        let has_row = |input: usize| !history.inputs()[input].arrivals(&table).is_empty();
         // A timer may delete the rows of the latest inputs later.
         let last_deleted = (0..self.settled).rfind(|input| !has_row(*input)).unwrap_or(0);
         let has_leftover = (0..last_deleted).any(|input| {

@@ -91,7 +91,7 @@ fn shared_numbers(table: &Table) -> BTreeSet<(&String, &Field)> {
 
 /// Returns the changes of a table that have a token and depend on the old value.
 fn additions_by_input<'a>(history: &'a History, table: &str) -> Changes<'a> {
-    let mut additions = vec![Vec::new(); history.inputs.len()];
+    let mut additions = vec![Vec::new(); history.inputs().len()];
     for call in history.calls_since_first_input() {
         let is_addition = call.has_effect() && call.may_change_values() && !call.overwrites;
         if is_addition && call.operation.is_on_table(table) {
@@ -111,9 +111,9 @@ impl Survey<'_> {
         table: &str,
         counting: Counting,
     ) -> Option<Changes<'a>> {
-        let mut changes = vec![Vec::new(); history.inputs.len()];
+        let mut changes = vec![Vec::new(); history.inputs().len()];
         let normal = &self.baseline.history;
-        let halfway = normal.tables_after_first_pass.get(table);
+        let halfway = normal.tables_after_first_pass().get(table);
         let has_fixed_rows =
             halfway.is_some_and(|earlier| earlier.rows.len() == row_count(normal, table));
         let mut assignments = BTreeSet::new();
@@ -163,7 +163,7 @@ impl Survey<'_> {
         let normal = &self.baseline.history;
         let mut children = normal.database.referring_tables.get(&**name).into_iter().flatten();
         children.any(|child| self.baseline.judged.contains(&Destination::Table((**child).into())))
-            && normal.tables_after_first_pass.get(name) == normal.tables.get(name)
+            && normal.tables_after_first_pass().get(name) == normal.tables().get(name)
             && self
                 .changes(name)
                 .all(|call| call.operation.access == Access::Insert && call.overwrites)
@@ -188,7 +188,7 @@ impl Survey<'_> {
     /// not if the application computes a total itself, from a value that may be out of date.
     fn is_countable(&self, name: &Name, normal: &Changes<'_>, counting: Counting) -> bool {
         let count = self.baseline.count();
-        let mut calls = self.baseline.history.calls.iter();
+        let mut calls = self.baseline.history.calls().iter();
         let is_safe = counting == Counting::AllWrites
             || calls.any(|call| call.locks_rows && call.operation.is_on_table(name));
         let repeats = (count..normal.len()).all(|input| {
@@ -203,7 +203,7 @@ impl Survey<'_> {
             normal.iter().map(Vec::len).filter(|count| *count > 0).collect();
         let is_sequential = counts.len() == 1;
         // A value that is read and then replaced may be a total in a binary format.
-        let mut reads = self.baseline.history.calls.iter().filter(|call| call.is_read());
+        let mut reads = self.baseline.history.calls().iter().filter(|call| call.is_read());
         let may_be_stale = !is_safe
             && normal.iter().flatten().any(|call| call.overwrites)
             && reads.any(|call| call.operation.is_on_table(name));
@@ -227,7 +227,7 @@ impl Survey<'_> {
             let actual: usize = copies.map(|copy| found[copy].len()).sum();
             let is_repeated = actual > expected && self.scope.claims(Kind::Duplicated);
             let is_missing = actual < expected
-                && self.history.inputs[input].failure().is_none()
+                && self.history.inputs()[input].failure().is_none()
                 && missing(self.baseline, self.history, input).is_empty();
             is_repeated || is_missing
         })
@@ -237,7 +237,7 @@ impl Survey<'_> {
     /// and their sum does. The array can be right although the sum is not.
     pub(super) fn gap_in_shared_totals(&self, name: &Name) -> Option<Gap> {
         let normal = &self.baseline.history;
-        let halfway = shared_numbers(normal.tables_after_first_pass.get(name)?);
+        let halfway = shared_numbers(normal.tables_after_first_pass().get(name)?);
         let has_totals = (shared_numbers(normal.table(name)?).difference(&halfway))
             .any(|(path, _)| !self.baseline.content.is_ignored(path));
         let additions = Vec::from_iter(self.changes(name).filter(|call| !call.overwrites));
@@ -274,7 +274,7 @@ impl Survey<'_> {
         } else if self.is_lookup_table(name) {
             return Status::Judged(Method::ForeignKey);
         } else if self.has_shared_rows(name) {
-            self.settled == self.history.inputs.len().max(self.baseline.count())
+            self.settled == self.history.inputs().len().max(self.baseline.count())
                 && row_count(self.history, name) != row_count(history, name)
         } else {
             let table = Destination::Table(name.clone());

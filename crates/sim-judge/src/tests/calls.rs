@@ -12,7 +12,7 @@ use crate::fault::Action::{Kill, Pause};
 use crate::fault::{Fault, Target};
 use crate::fixtures::Sent::*;
 use crate::fixtures::*;
-use crate::history::{self, History, Observed, Submission, Table};
+use crate::history::{self, History, Submission, Table};
 use crate::model::Role;
 use crate::plan::{Plan, validate};
 use crate::scope::Scope;
@@ -28,7 +28,7 @@ impl Builder {
 
     /// Turns the inputs into HTTP requests that have failed.
     pub fn reject(&mut self) -> &mut Builder {
-        for trace in &mut self.accept(None).history.inputs {
+        for trace in self.accept(None).history.inputs_mut() {
             trace.submission = Some(Submission::Failed("got status 500".into()));
         }
         self.restart()
@@ -161,8 +161,10 @@ fn with_accounts(rows: &[&str]) -> History {
     let rows = rows.iter().map(|it| history::Row { fields: fields(it), ..history::Row::default() });
     let key = ["value.id".into()].into();
     let generated = ["value.id".into()].into();
-    run.tables.insert("accounts".into(), Arc::new(Table { key, generated, rows: rows.collect() }));
-    History { observed: Observed { is_fixed: true, ..run.observed }, ..run }
+    run.tables_mut()
+        .insert("accounts".into(), Arc::new(Table { key, generated, rows: rows.collect() }));
+    run.observed.is_fixed = true;
+    run
 }
 
 #[test]

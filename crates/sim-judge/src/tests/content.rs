@@ -5,26 +5,28 @@ use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::fixtures::Sent::Written;
 use crate::fixtures::*;
-use crate::history::{History, Observed, Update};
+use crate::history::{History, Update};
 use crate::verdict::{Judgment, judge};
 
 fn outputs(text: impl Fn(usize) -> String) -> History {
     let mut history = normal_run(|it, inputs| _ = it.handle(inputs));
-    for (input, trace) in history.inputs.iter_mut().enumerate() {
+    for (input, trace) in history.inputs_mut().iter_mut().enumerate() {
         trace.records[1].fields = Some(fields(&text(input)));
     }
-    History { observed: Observed { is_fixed: true, ..history.observed }, ..history }
+    fixed(history)
 }
 
 fn totals(all: &[&str]) -> History {
-    let history = normal_run(|it, inputs| _ = it.fetch(inputs.clone()).commit(inputs.end));
+    let mut history = normal_run(|it, inputs| _ = it.fetch(inputs.clone()).commit(inputs.end));
     let update =
         |text: &&str| Update { at: history.active, topic: INVOICES.into(), fields: fields(text) };
-    History {
-        updates: all.iter().map(update).collect(),
-        observed: Observed { is_fixed: true, ..history.observed },
-        ..history
-    }
+    *history.updates_mut() = all.iter().map(update).collect();
+    fixed(history)
+}
+
+const fn fixed(mut history: History) -> History {
+    history.observed.is_fixed = true;
+    history
 }
 
 fn baseline(run: &History) -> Baseline {
@@ -32,7 +34,7 @@ fn baseline(run: &History) -> Baseline {
 }
 
 fn judged(baseline: &Baseline, history: &History) -> Judgment {
-    judge(baseline, history, 0, history.inputs.len())
+    judge(baseline, history, 0, history.inputs().len())
 }
 
 #[test]
@@ -83,7 +85,7 @@ fn an_open_window_is_not_a_loss() {
                 .send(inputs.start.min(first)..inputs.start, Written)
                 .commit(inputs.end);
         });
-        History { observed: Observed { is_fixed: true, ..history.observed }, ..history }
+        fixed(history)
     };
     assert_eq!(letters(&judged(&baseline(&run(0)), &run(1)).results), "L...wwww");
 }
@@ -93,7 +95,7 @@ fn values_that_the_second_pass_overwrites_cannot_be_judged() {
     for (last, is_judged) in [("value.n=2", true), ("value.n=1", false)] {
         let last = format!("key=a value.ts=2026-01-03 {last}");
         let mut run = totals(&["key=a value.ts=2026-01-01 value.n=1", &last]);
-        run.updates[0].at = run.inputs[0].written;
+        run.updates_mut()[0].at = run.inputs()[0].written;
         assert_eq!(baseline(&run).content.blind_spots().is_empty(), is_judged);
     }
 }

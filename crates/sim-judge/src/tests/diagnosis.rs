@@ -216,12 +216,12 @@ fn a_loss_in_a_pipeline_names_its_step_with_or_without_a_cause() {
 }
 
 fn with_client_id<'a>(app: &'a mut Builder, id: &str) -> &'a mut Builder {
-    app.history.signatures.entry("app".into()).or_default().names.insert(id.into());
+    app.history.observed.signatures.entry("app".into()).or_default().names.insert(id.into());
     app
 }
 
 fn restart_at_offset_2(app: &mut Builder, is_at_end: bool) -> &mut Builder {
-    let partition = app.history.inputs[0].partition.clone();
+    let partition = app.history.inputs()[0].partition.clone();
     let at = app.fault(Kill).start("app#2").history.active;
     app.client().starts.insert(partition, Start { at, offset: 2, is_at_end });
     app.handle(2..4)

@@ -63,7 +63,7 @@ fn a_topic_with_tokens_is_judged_without_an_option() {
 fn a_topic_between_two_steps_may_have_duplicates_but_no_loss() {
     for (copies, expected) in [(2, "...."), (0, ".L..")] {
         let tested = test(|service| {
-            service.builder.history.subscriptions.insert("charges".into());
+            service.builder.history.observed.subscriptions.insert("charges".into());
             for _ in 0..if order(service).is_hit() { copies } else { 1 } {
                 service.send("charges", "order=ID");
             }
@@ -162,7 +162,8 @@ fn an_output_without_tokens_needs_a_check() {
     let handle = |service: &mut Service| {
         let history = &mut service.send("ledger", "n=1").builder.history;
         let fields = Arc::default();
-        history.updates.push(Update { at: history.active, topic: "ledger".into(), fields });
+        let at = history.active;
+        history.updates_mut().push(Update { at, topic: "ledger".into(), fields });
     };
     let mut scope = exactly_once();
     scope.named.insert(Destination::Topic("ledger".into()));
@@ -177,7 +178,7 @@ fn a_lookup_table_is_judged_only_with_a_foreign_key() {
     for (child, expected) in [("orders", Judged(Method::ForeignKey)), ("x", Unknown(Gap::NoInput))]
     {
         let tested = test(|service| {
-            let referring = &mut service.builder.history.database.referring_tables;
+            let referring = &mut service.builder.history.observed.database.referring_tables;
             referring.insert("shops".into(), vec![child.into()]);
             if order(service).input == 0 {
                 service.insert("shops", "name=main");

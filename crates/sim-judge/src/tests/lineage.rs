@@ -80,10 +80,10 @@ fn an_id_that_was_never_stored_is_no_output() {
 fn a_trial_reads_its_tables_once_a_record_needs_a_row() {
     test(|service| {
         if order(service).input == 0 {
-            assert!(!service.builder.history.lineage.awaits_rows());
+            assert!(!service.builder.history.lineage().awaits_rows());
         }
         service.send("charges", "order=ID");
-        assert_eq!(service.builder.history.lineage.awaits_rows(), service.has_faults);
+        assert_eq!(service.builder.history.lineage().awaits_rows(), service.has_faults);
     });
 }
 

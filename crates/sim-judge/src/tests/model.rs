@@ -115,7 +115,7 @@ impl Model {
 
     /// Writes some inputs, and handles all that are not committed.
     fn poll(&mut self, count: usize, poll_fault: PollFault) {
-        let end = self.builder.inputs(count).history.inputs.len();
+        let end = self.builder.inputs(count).history.inputs().len();
         self.outputs.resize(end, 0);
         self.dead_letters.resize(end, 0);
         let inputs = self.committed..end;
@@ -205,7 +205,7 @@ proptest! {
         let history = &model.builder.history;
         let judgment = model.builder.judge(&baseline);
         let expected: Vec<Delivery> =
-            (0..history.inputs.len()).map(|it| model.expected_delivery(it)).collect();
+            (0..history.inputs().len()).map(|it| model.expected_delivery(it)).collect();
         prop_assert_eq!(&judgment.results, &expected);
         prop_assert_eq!(judge(&baseline, history, 0, 0).count(Kind::Lost), 0);
         for kind in Kind::ALL.into_iter().filter(|kind| judgment.count(*kind) > 0) {

@@ -18,7 +18,7 @@ fn a_loss_needs_a_later_output_and_a_restart() {
 fn only_an_accepted_request_can_be_lost() {
     let mut builder = Builder::new();
     builder.inputs(2).accept(Some("app#1")).send(0..2, Dropped);
-    builder.history.inputs[1].submission = Some(Submission::Failed("got status 503".into()));
+    builder.history.inputs_mut()[1].submission = Some(Submission::Failed("got status 503".into()));
     assert_eq!(letters(&builder.restart().judge(&producer()).results), "La");
 }
 

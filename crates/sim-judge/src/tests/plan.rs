@@ -27,7 +27,7 @@ fn a_topic_without_tokens_gets_the_same_faults() {
     let mut baseline = baseline_of(|it, inputs| {
         it.handle(inputs.clone()).send_to("changelog", inputs, Written);
     });
-    baseline.history.logs.values_mut().next().unwrap().has_tokens = false;
+    baseline.history.observed.logs.values_mut().next().unwrap().has_tokens = false;
     let actions = |topic: &str| -> Vec<Action> {
         // The combined cases exist only for the main topic.
         let cases = Plan::new(&baseline, &plan_scope()).cases.into_iter().filter(|case| {
@@ -224,7 +224,7 @@ fn a_two_phase_commit_is_fenced_only_if_its_timeout_is_short() {
             let timeout = std::time::Duration::from_secs(seconds);
             app.client().transaction_timeouts.insert("copy".into(), timeout);
             app.fetch(inputs.clone()).send(inputs, Written).end(true);
-            app.history.requests.retain(|kind, _| kind.api != Api::JoinGroup);
+            app.history.observed.requests.retain(|kind, _| kind.api != Api::JoinGroup);
         });
         let plan = Plan::new(&baseline, &plan_scope());
         let mut faults = plan.cases.iter().map(|case| &case.faults[0]);
@@ -240,7 +240,7 @@ fn a_two_phase_commit_is_fenced_only_if_its_timeout_is_short() {
 }
 
 fn long_faults(mut baseline: Baseline, clock: ClockKind, skipped: &[Action]) -> Vec<Fault> {
-    baseline.history.clock = clock;
+    baseline.history.observed.clock = clock;
     let mut cases = Plan::new(&baseline, &Scope { skipped: skipped.into(), ..plan_scope() }).cases;
     assert!(cases.is_sorted_by_key(|case| (!case.is_essential, case.is_long())));
     cases.retain(Case::is_long);
@@ -304,7 +304,7 @@ fn a_lookup_from_a_timer_gets_its_errors_once() {
 fn the_known_hang_of_librdkafka_is_provoked_only_with_all_classes() {
     for (library, is_tested) in [("apache-kafka-java", true), ("confluent-kafka-python", false)] {
         let baseline = baseline_of(|app, inputs| {
-            let signature = app.history.signatures.entry("app".into()).or_default();
+            let signature = app.history.observed.signatures.entry("app".into()).or_default();
             signature.libraries.insert(library.into(), "1".into());
             if inputs.start == 0 {
                 app.request(Api::OffsetFetch, None);

@@ -26,30 +26,30 @@ impl Builder {
         let at = self.wait(1).history.active;
         let invalid =
             Submission::Invalid { at, by: self.by.clone(), reason: "got status 400".into() };
-        self.history.inputs[input].submission = Some(invalid);
+        self.history.inputs_mut()[input].submission = Some(invalid);
         self
     }
 
     pub fn next_round(&mut self) -> &mut Builder {
         let now = self.wait(1).history.active;
-        self.history.round_starts.push(now);
+        self.history.observed.round_starts.push(now);
         self
     }
 
     pub fn library(&mut self, name: &str) -> &mut Builder {
-        let signature = self.history.signatures.entry("app".into()).or_default();
+        let signature = self.history.observed.signatures.entry("app".into()).or_default();
         signature.libraries.insert(name.into(), "2".into());
         self
     }
 
     /// Hangs at the second gap, and meanwhile fetches the earlier inputs some times.
     pub fn hang_with_rewinds(&mut self, times: usize) -> &mut Builder {
-        self.history.inputs.iter_mut().for_each(|trace| trace.records[0].offset += 1);
+        self.history.inputs_mut().iter_mut().for_each(|trace| trace.records[0].offset += 1);
         let since = self.fault(Action::CompactedInput).gap().handle(0..2).history.active;
         for _ in 0..times {
             self.fetch(0..2);
         }
-        self.hang().history.hang.as_mut().unwrap().since = since;
+        self.hang().history.observed.hang.as_mut().unwrap().since = since;
         self
     }
 
@@ -62,12 +62,12 @@ impl Builder {
     }
 
     pub fn input_partition(&self) -> Partition {
-        self.history.inputs[0].partition.clone()
+        self.history.inputs()[0].partition.clone()
     }
 
     /// Moves the third input and all later ones by one offset.
     pub fn gap(&mut self) -> &mut Builder {
-        self.history.inputs[2..].iter_mut().for_each(|trace| trace.records[0].offset += 1);
+        self.history.inputs_mut()[2..].iter_mut().for_each(|trace| trace.records[0].offset += 1);
         self
     }
 
@@ -78,14 +78,14 @@ impl Builder {
             offset: 2,
             kind,
         };
-        self.history.extra_records.push(record);
+        self.history.observed.extra_records.push(record);
         self.gap()
     }
 
     pub fn hang(&mut self) -> &mut Builder {
         let since = self.history.active;
         let at = self.wait(600_000).history.active;
-        self.history.hang = Some(Hang {
+        self.history.observed.hang = Some(Hang {
             since,
             at,
             inputs: vec![2, 3],
@@ -150,11 +150,11 @@ fn a_key_may_move_only_with_a_reason() {
     };
     assert_eq!(reordered(|_| {}), 2);
     assert_eq!(reordered(|app| app.has_keys = false), 0);
-    assert_eq!(reordered(|app| app.history.inputs[3].partition.index = 1), 1);
+    assert_eq!(reordered(|app| app.history.inputs_mut()[3].partition.index = 1), 1);
     let add_partition = |app: &mut Builder| {
         let added = Partition { topic: INVOICES.into(), index: 1 };
         let at = app.history.active;
-        app.history.added_partitions.insert(added, at);
+        app.history.observed.added_partitions.insert(added, at);
     };
     assert_eq!(reordered(add_partition), 0);
 }

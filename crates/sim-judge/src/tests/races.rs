@@ -182,7 +182,7 @@ fn reads_with_a_lock_or_of_other_rows_are_no_race() {
 
 pub fn two_copies() -> Builder {
     let mut app = Builder::new();
-    app.inputs(2).history.steps.slots =
+    app.inputs(2).history.observed.steps.slots =
         vec![Slot { entity: 0..2, copies: 0..2, ..Slot::default() }; 2];
     app
 }

@@ -11,7 +11,7 @@ use crate::call::{Access, Call, Operation, Protocol};
 use crate::claim::{Claim, Kind};
 use crate::fixtures::{Builder, COUNT, Sent, add_column};
 use crate::history::lineage::{Item, Unattributed};
-use crate::history::{Destination, Field, Fields, History, Observed, Record, Row, Tables};
+use crate::history::{Destination, Field, Fields, History, Record, Row, Tables};
 use crate::inventory::{Inventory, Status};
 use crate::scope::Scope;
 use crate::tokens::token;
@@ -88,7 +88,7 @@ impl Service {
             object: object.into(),
         };
         let at = self.builder.wait(1).history.active;
-        let index = self.builder.history.calls.len();
+        let index = self.builder.history.calls().len();
         let call = Call {
             inputs: self.inputs(sent),
             tokens: self.tokens(sent),
@@ -132,17 +132,18 @@ impl Service {
         let fields = self.fields(text);
         self.builder.send_to(topic, self.input..self.input + 1, Sent::Written);
         let history = &mut self.builder.history;
-        let trace = &mut history.inputs[self.input];
+        let trace = &mut history.inputs_mut()[self.input];
         let record = Record { fields: Some(fields.clone()), ..trace.records.pop().unwrap() };
         if text.contains("TOKEN") {
             history.add_record(&record, &[self.input]);
             return self;
         }
         let batch = trace.batches.pop().unwrap();
-        history.batches[batch].has_tokens = false;
+        history.observed.batches[batch].has_tokens = false;
         for item in [Item::Sent(batch), Item::Record(record)] {
-            history.lineage.unattributed.push(Unattributed {
-                at: history.active,
+            let at = history.active;
+            history.lineage_mut().unattributed.push(Unattributed {
+                at,
                 destination: Destination::Topic(topic.into()),
                 fields: fields.clone(),
                 item,
@@ -152,7 +153,7 @@ impl Service {
     }
 
     fn run_pass(&mut self, handle: &impl Fn(&mut Service)) {
-        let first = self.builder.history.inputs.len();
+        let first = self.builder.history.inputs().len();
         self.builder.inputs(COUNT).fetch(first..first + COUNT);
         for input in first..first + COUNT {
             self.input = input;
@@ -168,15 +169,14 @@ impl Service {
 
 fn run_without_faults(first_id: usize, handle: &impl Fn(&mut Service)) -> History {
     let mut service = Service::new(first_id);
-    service.builder.history.database.tables_at_start = Some(Tables::new());
+    service.builder.history.observed.database.tables_at_start = Some(Tables::new());
     service.run_pass(handle);
     let tables_after_first_pass = service.tables.clone();
     service.run_pass(handle);
-    History {
-        observed: Observed { passes: vec![COUNT], ..service.builder.history.observed },
-        tables_after_first_pass,
-        ..service.builder.history
-    }
+    let mut history = service.builder.history;
+    history.observed.passes = vec![COUNT];
+    *history.tables_after_first_pass_mut() = tables_after_first_pass;
+    history
 }
 
 /// The result of two runs without faults and one trial.
@@ -210,7 +210,7 @@ pub fn test_with(scope: Scope, handle: impl Fn(&mut Service)) -> Tested {
     let runs = [10_000, 10_050].map(|first_id| run_without_faults(first_id, &handle));
     let baseline = Baseline::with_scope(runs.each_ref(), COUNT, scope).unwrap();
     let mut trial = Service { has_faults: true, ..Service::new(10_100) };
-    trial.builder.history.lineage = baseline.history.lineage.for_trial();
+    *trial.builder.history.lineage_mut() = baseline.history.lineage().for_trial();
     trial.run_pass(&handle);
     let mut inventory = baseline.inventory.clone();
     inventory.merge(Inventory::of_trial(&baseline, &trial.builder.history, COUNT));

@@ -107,7 +107,7 @@ impl Builder {
     }
 
     pub fn lose_rows_in_crash(&mut self) -> &mut Builder {
-        self.history.inputs.iter_mut().for_each(|trace| trace.rows.clear());
+        self.history.inputs_mut().iter_mut().for_each(|trace| trace.rows.clear());
         let crash = Fault::without_request(Action::DatabaseCrash, "app");
         self.event(EventKind::Fault(Fault { store: Some("PostgreSQL".into()), ..crash }))
     }
@@ -148,7 +148,7 @@ fn a_pause_at_the_work_outlasts_its_lock() {
 fn a_store_crashes_only_if_it_can() {
     let mut baseline = payer();
     assert_eq!(essential(&baseline, Action::DatabaseCrash), []);
-    baseline.history.database.crashable.insert("PostgreSQL".into());
+    baseline.history.observed.database.crashable.insert("PostgreSQL".into());
     let [crash] = &essential(&baseline, Action::DatabaseCrash)[..] else { panic!() };
     assert!(crash.parse().is_ok() && Fault { store: None, ..crash.clone() }.parse().is_err());
 }

@@ -53,7 +53,7 @@ fn every_input_is_classified() {
         ("...V", |it| it.send(0..3, Written).send_to("dead", 3..4, Written).commit(4)),
         ("...L", |it| it.send(0..3, Written).send_to("dead", 3..4, Dropped).commit(4)),
         ("...u", |it| {
-            it.history.unreadable.insert(3);
+            it.history.observed.unreadable.insert(3);
             it.send(0..3, Written).commit(4)
         }),
     ];
@@ -176,8 +176,8 @@ fn the_copy_of_a_retry_is_not_that_of_the_first_attempt() {
     let mut builder = Builder::new();
     builder.inputs(1).fetch(0..1).send(0..1, Dropped).send(0..1, Written);
     let history = &mut builder.history;
-    history.batches[0].id = history.batches[1].id;
-    history.batches[1].offset = Some(0);
+    history.observed.batches[0].id = history.batches[1].id;
+    history.observed.batches[1].offset = Some(0);
     let states: Vec<Logged> = history.batches.iter().map(|it| history.logged(it)).collect();
     assert_eq!(states, [Logged::Absent, Logged::Readable]);
 }
@@ -199,7 +199,7 @@ fn every_group_must_pass_an_input_unless_it_replaces_another() {
     let mut builder = Builder::new();
     builder.inputs(2).fetch(0..2).commit(1).group = "metrics";
     assert_eq!(letters(&builder.commit(2).judge(&copier()).results), "Lc");
-    builder.history.stable_groups = Some([].into());
+    builder.history.observed.stable_groups = Some([].into());
     assert_eq!(letters(&builder.judge(&copier()).results), "LL");
 }
 

@@ -199,9 +199,10 @@ catalog! {
         CallNeverSucceeds: "No call to an HTTP route succeeds.",
             "Set the route's `status` in [`[[test.route]]`](sim-test-dependencies.md#http), or add \
              the route to your mock.";
-        CompetingCopies: "Competing copies of a step have ended differently than in another run.",
-            "Add an [invariant](sim-test-steps.md#invariants) that reads this output, and says \
-             which endings are wrong.";
+        CompetingCopies: "Competing copies of a step have ended differently than one at a time.",
+            "If more have [succeeded](sim-test-steps.md#competing-copies), look for a decision \
+             that rests on memory or on a stale read. Otherwise add an invariant that reads this \
+             output, and says which endings are wrong.";
         BothAlternatives: "Different steps of one entity reach two outputs of a group in `one-of`.",
             "`one-of` applies to each input, and not to an entity. Add an \
              [invariant](sim-test-steps.md#invariants) that reads both outputs.";

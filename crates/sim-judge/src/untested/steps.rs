@@ -17,12 +17,12 @@ fn steps(history: &History) -> impl Iterator<Item = Step<'_>> {
     let slots = history.steps.slots.chunk_by(|one, next| one.copies == next.copies);
     slots.filter_map(|copies| {
         let slot = &copies[0];
-        let origin = &*history.inputs.get(slot.copies.start)?.partition.topic;
+        let origin = &*history.inputs().get(slot.copies.start)?.partition.topic;
         let name = match &slot.label {
             Some(label) if label != origin => format!("{label} ({origin})"),
             _ => origin.to_owned(),
         };
-        let all = 0..history.inputs.len();
+        let all = 0..history.inputs().len();
         let inputs = all.filter(|input| slot.copies.contains(&history.steps.position(*input)));
         Some(Step { slot, name, inputs: inputs.collect() })
     })
@@ -31,7 +31,7 @@ fn steps(history: &History) -> impl Iterator<Item = Step<'_>> {
 /// Says how the application has rejected an input. A record has no response, so it counts as
 /// rejected if its only effect is a dead letter or an error in the log.
 fn rejection(scope: &Scope, history: &History, input: usize) -> Option<String> {
-    let trace = &history.inputs[input];
+    let trace = &history.inputs()[input];
     if trace.submission.is_some() {
         return trace.failure().map(Into::into);
     }
@@ -55,7 +55,7 @@ fn rejection(scope: &Scope, history: &History, input: usize) -> Option<String> {
 /// Returns the first failed step of a sequence, if no entity got to the end of that sequence.
 fn common_failure<'a>(history: &'a History, slot: &Slot) -> Option<&'a StepEvent> {
     let steps = &history.steps;
-    let entities = (slot.entity.start..history.inputs.len()).step_by(steps.slots.len());
+    let entities = (slot.entity.start..history.inputs().len()).step_by(steps.slots.len());
     let mut failures = entities.map(|entity| {
         steps
             .events
@@ -94,8 +94,8 @@ pub fn rejected_steps(scope: &Scope, history: &History) -> Vec<UndecidedReason> 
 /// the real producer also chooses the key in this way.
 pub fn copies_in_one_partition(history: &History) -> Vec<String> {
     let is_with_first_copy = |input: &usize| {
-        let trace = &history.inputs[*input];
-        let first = &history.inputs[history.copies_of(*input).start];
+        let trace = &history.inputs()[*input];
+        let first = &history.inputs()[history.copies_of(*input).start];
         trace.submission.is_none() && trace.partition == first.partition
     };
     let in_order = steps(history)

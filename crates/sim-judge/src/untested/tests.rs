@@ -13,7 +13,7 @@ const COPIES: [usize; 4] = [1, 2, 4, 5];
 fn entities() -> Builder {
     let mut run = Builder::new();
     run.inputs(6);
-    run.history.steps.slots.extend([0..1, 1..3, 1..3].map(|copies| Slot {
+    run.history.observed.steps.slots.extend([0..1, 1..3, 1..3].map(|copies| Slot {
         entity: 0..3,
         label: Some(format!("step {}", copies.start + 1)),
         copies,
@@ -28,19 +28,24 @@ fn a_request_that_no_copy_gets_through_is_a_mistake_unless_it_is_intended() {
     run.accept(None);
     for input in COPIES {
         assert_eq!(mistakes(&Scope::default(), &run.history), []);
-        run.history.inputs[input].submission = Some(Submission::Failed("got status 404".into()));
+        run.history.inputs_mut()[input].submission =
+            Some(Submission::Failed("got status 404".into()));
     }
     let reason = mistakes(&Scope::default(), &run.history).remove(0);
     assert_eq!(reason.id, ReasonId::StepAlwaysRejected);
     assert!(reason.text.contains("step 2 (orders) was always rejected: it got status 404"));
-    run.history.steps.slots[1].may_be_rejected = true;
+    run.history.observed.steps.slots[1].may_be_rejected = true;
     assert_eq!(mistakes(&Scope::default(), &run.history), []);
 }
 
 #[test]
 fn a_record_is_rejected_if_it_only_logs_an_error_or_becomes_a_dead_letter() {
     let mut logged = entities();
-    logged.history.input_errors.extend(COPIES.map(|input| (input, ["KeyError".into()].into())));
+    logged
+        .history
+        .observed
+        .input_errors
+        .extend(COPIES.map(|input| (input, ["KeyError".into()].into())));
     let mut diverted = entities();
     diverted.send_to("orders-dlq", 1..3, Sent::Written).send_to("orders-dlq", 4..6, Sent::Written);
     for mut run in [logged, diverted] {
@@ -57,7 +62,12 @@ fn a_command_that_fails_for_every_entity_is_a_mistake() {
         assert_eq!(mistakes(&Scope::default(), &history), []);
         let at = history.active;
         let text = "step 3 exited with code 1".into();
-        history.steps.events.push(StepEvent { at, entity, result: StepResult::Failed, text });
+        history.observed.steps.events.push(StepEvent {
+            at,
+            entity,
+            result: StepResult::Failed,
+            text,
+        });
     }
     assert_eq!(mistakes(&Scope::default(), &history)[0].id, ReasonId::StepFailed);
 }
@@ -72,7 +82,7 @@ fn a_table_that_only_a_fault_fills_is_enough_for_a_search() {
         is_embedded: false,
         mentions: Mentions { requirements, ..Mentions::default() },
     });
-    baseline.history.evaluations.samples.insert(0, Sample::default());
+    baseline.history.observed.evaluations.samples.insert(0, Sample::default());
     assert_eq!(mistakes(&baseline.scope, &baseline.history), []);
     assert!(warnings(&baseline)[0].contains("`refunds`"));
     let mut trials = Evaluations::default();
@@ -87,7 +97,7 @@ fn a_table_that_only_a_fault_fills_is_enough_for_a_search() {
 fn copies_compete_as_requests_or_in_different_partitions() {
     let mut run = entities();
     assert!(copies_in_one_partition(&run.history)[0].contains("step 2"));
-    run.history.inputs[2].partition.index = 1;
+    run.history.inputs_mut()[2].partition.index = 1;
     assert!(copies_in_one_partition(&run.history).is_empty());
     assert!(copies_in_one_partition(&entities().accept(None).history).is_empty());
 }

@@ -14,7 +14,7 @@ pub struct DirtyRead<'a> {
 /// Returns a fetch after which an instance wrote for an input, before any committed record for it
 /// was even sent to that topic.
 pub fn dirty_read(history: &History, input: usize) -> Option<DirtyRead<'_>> {
-    let trace = &history.inputs[input];
+    let trace = &history.inputs()[input];
     let aborted = history.batches_of(input).filter(|batch| {
         batch.transactional_id.is_some() && history.logged(batch) == Logged::Aborted
     });

@@ -14,21 +14,21 @@ pub fn may_be_exhausted(
     judgment: &Judgment,
     kind: Kind,
 ) -> bool {
-    let first = history.inputs.len() - judgment.results.len();
+    let first = history.inputs().len() - judgment.results.len();
     // The last normal repetition of each of the user's inputs. Partitions advance independently.
     let mut last_delivered = vec![BTreeMap::new(); baseline.count()];
     for (input, delivery) in (first..).zip(&judgment.results) {
         if *delivery == Delivery::Delivered {
             last_delivered[input % baseline.count()]
-                .insert(&history.inputs[input].partition, input);
+                .insert(&history.inputs()[input].partition, input);
         }
     }
     // In a backlog, the later inputs of one partition can use up the stock for those of another.
-    history.inputs.len() > baseline.history.inputs.len()
+    history.inputs().len() > baseline.history.inputs().len()
         && judgment.of(kind).all(|problem| {
             let input = problem.input;
             let last =
-                last_delivered[input % baseline.count()].get(&history.inputs[input].partition);
+                last_delivered[input % baseline.count()].get(&history.inputs()[input].partition);
             let is_lasting = last.is_none_or(|last| *last < input);
             may_be_intended(history, input, kind) && (is_lasting || was_looked_up(history, input))
         })
@@ -39,7 +39,7 @@ fn may_be_intended(history: &History, input: usize, kind: Kind) -> bool {
     if kind == Kind::Duplicated {
         return !history.is_disturbed(input);
     }
-    let trace = &history.inputs[input];
+    let trace = &history.inputs()[input];
     let last_send = history.batches_of(input).next_back();
     (trace.submission.is_some() || !trace.fetches.is_empty())
         && last_send.is_none_or(|batch| history.logged(batch) == Logged::Readable)

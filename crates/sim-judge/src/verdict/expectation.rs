@@ -76,7 +76,7 @@ fn after_refusal(
     })?;
     let mut outputs = baseline.expected(most_similar).clone();
     if refused.contains(&input) {
-        let usual = std::mem::replace(&mut outputs, outputs_of(&history.inputs[input]));
+        let usual = std::mem::replace(&mut outputs, outputs_of(&history.inputs()[input]));
         for (destination, due) in &mut outputs {
             let count = usual.get(destination).map_or(1, |usual| usual.count);
             *due = Outputs { count: count.min(due.count), distinct: 1 };
@@ -91,9 +91,9 @@ fn after_refusal(
 fn matching_copy(baseline: &Baseline, history: &History, input: usize) -> Option<usize> {
     let shares = baseline.model.competition.shares(input);
     shares.clone().next()?;
-    let found = outputs_of(&history.inputs[input]);
+    let found = outputs_of(&history.inputs()[input]);
     let has_failure =
-        history.inputs[history.copies_of(input)].iter().any(|copy| copy.failure().is_some());
+        history.inputs()[history.copies_of(input)].iter().any(|copy| copy.failure().is_some());
     let is_complete = shares
         .clone()
         .all(|(destination, share)| copies_with(history, input, destination) >= *share.start());
@@ -120,7 +120,7 @@ fn swapped_copy(baseline: &Baseline, history: &History, input: usize) -> Option<
     let normal = &baseline.history;
     let base = input % baseline.count();
     let alternatives = |history: &History, input: usize| {
-        let mut all = destinations_of(&history.inputs[input]);
+        let mut all = destinations_of(&history.inputs()[input]);
         all.retain(|destination| baseline.scope.group_of(destination).is_some());
         all
     };
@@ -147,7 +147,7 @@ fn other_outcome(
     let base = input % baseline.count();
     let usual = Outcome::of(scope, normal, base);
     let found = Outcome::of(scope, history, input);
-    let entity = &normal.inputs[normal.entity_of(base)];
+    let entity = &normal.inputs()[normal.entity_of(base)];
     let arrivals = usual
         .replaced_in(&found)
         .flat_map(|replaced| entity[replaced.position].arrivals(&replaced.destination));
@@ -159,9 +159,9 @@ fn other_outcome(
     let mut outputs = baseline.expected(base).clone();
     outputs.retain(|destination, _| {
         scope.group_of(destination).is_none()
-            && normal.inputs[base].arrivals(destination).iter().all(|at| *at < handled)
+            && normal.inputs()[base].arrivals(destination).iter().all(|at| *at < handled)
     });
-    for (destination, actual) in outputs_of(&history.inputs[input]) {
+    for (destination, actual) in outputs_of(&history.inputs()[input]) {
         let Some(group) = scope.group_of(&destination) else { continue };
         let counts = usual
             .in_group(group)
@@ -185,11 +185,11 @@ fn consequences(
     let normal = &baseline.history;
     let similar = (0..baseline.count()).find(|other| {
         normal.steps.position(*other) == normal.steps.position(base)
-            && normal.inputs[*other].partition.topic == normal.inputs[base].partition.topic
+            && normal.inputs()[*other].partition.topic == normal.inputs()[base].partition.topic
             && Outcome::of(&baseline.scope, normal, *other) == *outcome
     });
     let Some(similar) = similar else { return BTreeMap::new() };
-    let entity = &normal.inputs[normal.entity_of(similar)];
+    let entity = &normal.inputs()[normal.entity_of(similar)];
     let decided = outcome
         .0
         .iter()
@@ -197,7 +197,7 @@ fn consequences(
         .max();
     let mut outputs = baseline.expected(similar).clone();
     outputs.retain(|destination, _| {
-        normal.inputs[similar].arrivals(destination).into_iter().min() >= decided
+        normal.inputs()[similar].arrivals(destination).into_iter().min() >= decided
     });
     outputs
 }
@@ -226,7 +226,7 @@ pub fn both_alternatives(
 
 /// Returns the `one-of` line that would accept an output in the place of a missing one.
 pub fn proposed_one_of(baseline: &Baseline, history: &History) -> Option<String> {
-    (0..history.inputs.len()).find_map(|input| one_of_for(baseline, history, input))
+    (0..history.inputs().len()).find_map(|input| one_of_for(baseline, history, input))
 }
 
 /// Returns the same for one input.
@@ -238,12 +238,12 @@ pub fn one_of_for(baseline: &Baseline, history: &History, input: usize) -> Optio
     };
     let mut missing = super::missing(baseline, history, input).into_iter();
     let lacking =
-        missing.rfind(|destination| history.inputs[input].arrivals(destination).is_empty())?;
+        missing.rfind(|destination| history.inputs()[input].arrivals(destination).is_empty())?;
     let normal = &baseline.history;
-    let entity = &normal.inputs[normal.entity_of(input % baseline.count())];
+    let entity = &normal.inputs()[normal.entity_of(input % baseline.count())];
     let usual = entity.iter().flat_map(destinations_of).collect();
     let mut others = Vec::new();
-    for trace in &history.inputs[history.entity_of(input)] {
+    for trace in &history.inputs()[history.entity_of(input)] {
         for destination in destinations_of(trace).difference(&usual) {
             let is_internal = destination
                 .table()

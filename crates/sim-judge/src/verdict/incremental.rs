@@ -15,7 +15,7 @@ pub(super) struct Revision {
 
 impl Revision {
     pub fn of(history: &History, input: usize) -> Revision {
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         Revision {
             records: trace.records.len(),
             effects: history.calls_of(input).filter(|call| call.has_effect()).count(),
@@ -41,7 +41,7 @@ impl IncrementalJudge {
         first: usize,
         settled: usize,
     ) -> Judgment {
-        self.verified.resize(history.inputs.len(), None);
+        self.verified.resize(history.inputs().len(), None);
         Judge::new(baseline, history, first, settled).run(first, &mut self.verified)
     }
 }

@@ -44,15 +44,15 @@ impl Judge<'_> {
     fn may_need_failed_step(&self, input: usize) -> bool {
         let Judge { baseline, history, .. } = *self;
         let entity = history.entity_of(input);
-        let normal = &baseline.history.inputs[input % baseline.count()];
+        let normal = &baseline.history.inputs()[input % baseline.count()];
         let mut later = history.copies_of(input).end..entity.end;
-        let failed = later.find(|step| history.inputs[*step].failure().is_some());
+        let failed = later.find(|step| history.inputs()[*step].failure().is_some());
         let Some(failed) = failed.filter(|_| history.steps.abandoned.contains(&entity.start))
         else {
             return false;
         };
-        let sent = baseline.history.inputs[failed % baseline.count()].written;
-        let reached = destinations_of(&history.inputs[input]);
+        let sent = baseline.history.inputs()[failed % baseline.count()].written;
+        let reached = destinations_of(&history.inputs()[input]);
         // A destination that the input reaches before that step is due in any case.
         !super::missing(baseline, history, input).iter().any(|destination| {
             let mut calls = baseline.history.calls_of(input % baseline.count());
@@ -95,7 +95,7 @@ impl Judge<'_> {
     fn classify_by_tables(&self, input: usize) -> Option<Delivery> {
         let Judge { baseline, history, .. } = *self;
         let tables = Vec::from_iter(extra_tables(baseline, history, input));
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         if tables.is_empty() {
             None
         } else if baseline.judged.iter().any(|output| trace.has_deleted_row(output)) {
@@ -117,7 +117,7 @@ impl Judge<'_> {
 
     /// Returns whether the sender of an input got an error after which no output is due.
     fn is_rightly_rejected(&self, input: usize) -> bool {
-        self.history.inputs[input].failure().is_some()
+        self.history.inputs()[input].failure().is_some()
             && !self.has_partial_output(input)
             && wrongly_rejected_by(self.baseline, self.history, input).is_none()
     }
@@ -157,11 +157,11 @@ impl Judge<'_> {
     /// buffer for each partition, and a trial may have more partitions than the baseline.
     fn may_be_buffered(&self, input: usize) -> bool {
         let Judge { baseline, history, .. } = *self;
-        let following = history.inputs.len() - input;
+        let following = history.inputs().len() - input;
         if following <= baseline.count() {
             return true;
         }
-        let topic = &history.inputs[input].partition.topic;
+        let topic = &history.inputs()[input].partition.topic;
         let growth =
             history.partition_count(topic).div_ceil(baseline.history.partition_count(topic).max(1));
         following <= baseline.count() * growth && !self.is_passed(input)
@@ -183,11 +183,11 @@ impl Judge<'_> {
             |at| history.calls_of(input).any(|call| call.has_effect() && call.at > at);
         // A row with its token may have been there from the start.
         let has_written = history.calls_of(input).any(Call::has_effect)
-            || history.inputs[input].outputs().next().is_some();
+            || history.inputs()[input].outputs().next().is_some();
         has_written
             && !failed.is_some_and(is_recorded)
             && expected.clone().any(|destination| destination.table().is_some())
-            && expected.any(|destination| !history.inputs[input].arrivals(destination).is_empty())
+            && expected.any(|destination| !history.inputs()[input].arrivals(destination).is_empty())
     }
 
     /// Returns whether a record only says that a redelivered input was skipped. Unlike a dead
@@ -217,7 +217,7 @@ fn is_dead_lettered(history: &History, input: usize, table: &Name) -> bool {
 /// Returns whether a record keeps a failed input: it is a copy, or it follows a failure and is in
 /// a topic for those.
 pub fn is_dead_letter(history: &History, input: usize, record: &Record) -> bool {
-    let trace = &history.inputs[input];
+    let trace = &history.inputs()[input];
     let original = trace.records.first().filter(|_| trace.submission.is_none());
     let is_copy = original.is_some_and(|original| original.content == record.content);
     match diversion(&record.partition.topic).map(|choice| choice.role) {
@@ -232,7 +232,7 @@ pub fn is_dead_letter(history: &History, input: usize, record: &Record) -> bool 
 /// Returns whether a write for an input has failed, or a fault in its rounds could make one fail.
 /// A restart alone is no reason to give up on an input.
 fn follows_failure(history: &History, input: usize, at: Instant) -> bool {
-    let rounds = history.round_start(history.inputs[input].written)..=at;
+    let rounds = history.round_start(history.inputs()[input].written)..=at;
     let mut events = history.events.iter().filter(|event| rounds.contains(&event.at));
     history.batches_of(input).any(|batch| batch.failure().is_some())
         || history

@@ -243,12 +243,12 @@ pub fn judge(baseline: &Baseline, history: &History, first: usize, settled: usiz
 /// Returns the number of inputs that the last successful check covers, but not the last input.
 fn last_pass(history: &History) -> usize {
     let passed = history.checks.iter().rfind(|check| check.failure.is_none());
-    passed.map_or(0, |check| check.inputs).min(history.inputs.len().saturating_sub(1))
+    passed.map_or(0, |check| check.inputs).min(history.inputs().len().saturating_sub(1))
 }
 
 /// Returns the rows that violate an invariant. The application has finished `settled` inputs.
 pub fn bad_rows(history: &History, settled: usize) -> Option<&BadRows> {
-    let at_rest = history.final_rest_failure().filter(|_| settled == history.inputs.len());
+    let at_rest = history.final_rest_failure().filter(|_| settled == history.inputs().len());
     history.evaluations.violation.as_ref().or(at_rest)
 }
 
@@ -294,7 +294,7 @@ pub fn missing(baseline: &Baseline, history: &History, input: usize) -> Vec<Dest
     if history.is_aborted(input) {
         return Vec::new();
     }
-    let found = outputs_of(&history.inputs[input]);
+    let found = outputs_of(&history.inputs()[input]);
     let expectation = Expectation::of(baseline, history, input);
     let actual = InputIn { history, input };
     let mut missing = Vec::new();
@@ -326,7 +326,7 @@ pub fn excess(baseline: &Baseline, history: &History, input: usize) -> Vec<Desti
     let expectation = Expectation::of(baseline, history, input);
     let actual = InputIn { history, input };
     let mut excess = Vec::new();
-    for (destination, found) in outputs_of(&history.inputs[input]) {
+    for (destination, found) in outputs_of(&history.inputs()[input]) {
         if let Some(expected) = expectation.outputs.get(&destination)
             && (found.count > expected.count
                 || history.is_aborted(input)
@@ -361,7 +361,7 @@ pub fn is_sampled(baseline: &Baseline, history: &History, destination: &Destinat
         && baseline.scope.group_of(destination).is_none()
         && !baseline.model.competition.has(destination)
         && !is_for_dead_letters(topic)
-        && history.inputs.iter().enumerate().any(is_additional)
+        && history.inputs().iter().enumerate().any(is_additional)
 }
 
 struct Judge<'a> {
@@ -389,7 +389,7 @@ impl<'a> Judge<'a> {
         let mut judged = baseline.judged.clone();
         judged.retain(|destination| !is_sampled(baseline, history, destination));
         judged.extend(baseline.model.latest.keys().cloned().map(Destination::Table));
-        let mut pairs = history.inputs.iter().zip(&baseline.history.inputs);
+        let mut pairs = history.inputs().iter().zip(baseline.history.inputs());
         let has_same_inputs =
             pairs.all(|(one, other)| one.failure().is_some() == other.failure().is_some());
         Judge {
@@ -469,15 +469,15 @@ impl<'a> Judge<'a> {
                 kind: Kind::Duplicated,
                 input,
                 destination,
-                at: history.inputs[input].written,
+                at: history.inputs()[input].written,
             });
         }
     }
 
     fn add_check_failure(&self, first: usize, judgment: &mut Judgment) {
         let Judge { history, settled, .. } = *self;
-        let is_committed = (first..history.inputs.len()).all(|input| history.is_passed(input));
-        if settled != history.inputs.len() || !is_committed {
+        let is_committed = (first..history.inputs().len()).all(|input| history.is_passed(input));
+        if settled != history.inputs().len() || !is_committed {
             let reason = if is_committed { Reason::StillRunning } else { Reason::Uncommitted };
             let open = settled.min(last_pass(history));
             let results = judgment.results.iter_mut().skip(open.saturating_sub(first));
@@ -486,7 +486,7 @@ impl<'a> Judge<'a> {
         } else if history.bad_records().next().is_some()
             || history.checks.last().is_some_and(Check::is_unavailable)
             || self.check_omits_last_tokens
-            || (history.inputs.iter().any(|trace| trace.failure().is_some())
+            || (history.inputs().iter().any(|trace| trace.failure().is_some())
                 && !history.has_tokens_in_tables())
         {
             judgment.is_check_unknown = true;
@@ -498,14 +498,14 @@ impl<'a> Judge<'a> {
 
     fn change(&self, input: usize) -> Option<Change> {
         let Judge { baseline, history, .. } = *self;
-        let normal = &baseline.history.inputs;
+        let normal = baseline.history.inputs();
         let has_same_state = input < normal.len() && self.has_same_inputs;
         let base = if has_same_state { input } else { input % baseline.count() };
         let limit = if has_same_state { Stability::Stateful } else { Stability::Constant };
         Expectation::of(baseline, history, input).normal?;
         let copies = baseline.history.copies_of(base);
         let changes = copies.map(|copy| {
-            baseline.content.of_input(copy, &normal[copy], input, &history.inputs[input], limit)
+            baseline.content.of_input(copy, &normal[copy], input, &history.inputs()[input], limit)
         });
         changes.collect::<Option<Vec<Change>>>()?.pop()
     }
@@ -516,7 +516,7 @@ impl<'a> Judge<'a> {
         judgment.is_state_unknown = !has_same_inputs && content.is_stateful();
         let mut changes = content.of_aggregates(&baseline.history, history);
         changes.extend(content.of_tables(&baseline.history, history));
-        changes.retain(|change| match change.input.and_then(|input| history.inputs.get(input)) {
+        changes.retain(|change| match change.input.and_then(|input| history.inputs().get(input)) {
             Some(trace) => trace.failure().is_none() && !judgment.is_state_unknown,
             None => has_same_inputs && change.input.is_none(),
         });
@@ -533,9 +533,9 @@ impl<'a> Judge<'a> {
         }
         let reason = if history.has_unreadable_records {
             Reason::Unreadable
-        } else if !(0..history.inputs.len()).all(|input| history.is_passed(input)) {
+        } else if !(0..history.inputs().len()).all(|input| history.is_passed(input)) {
             Reason::Uncommitted
-        } else if self.settled < baseline.history.inputs.len() {
+        } else if self.settled < baseline.history.inputs().len() {
             Reason::StillRunning
         } else {
             return changes.into_iter().for_each(|change| judgment.add_change(change));
@@ -549,7 +549,7 @@ impl<'a> Judge<'a> {
     /// delivered a later input of the same partition.
     fn is_passed(&self, input: usize) -> bool {
         let history = self.history;
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         history.is_passed(input)
             && !slot::waits_in_slot(self.baseline, history, input)
             && (trace.is_accepted()
@@ -590,7 +590,7 @@ impl<'a> Judge<'a> {
     /// Judges one input. If it has both a duplicate and a missing output, the latter decides.
     fn delivery(&self, input: usize, problems: &mut Vec<Problem>) -> Delivery {
         let Judge { baseline, history, .. } = self;
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         if let Some(reason) = self.why_never_judged(input) {
             return Delivery::NotJudged(reason);
         }
@@ -637,7 +637,7 @@ pub fn extra_tables<'a>(
     history: &'a History,
     input: usize,
 ) -> impl Iterator<Item = &'a Name> {
-    let found = history.inputs[input].rows.iter().filter(|(_, rows)| !rows.seen.is_empty());
+    let found = history.inputs()[input].rows.iter().filter(|(_, rows)| !rows.seen.is_empty());
     found.filter_map(move |(destination, _)| {
         destination.table().filter(|table| match baseline.role(table) {
             Some(Role::State | Role::Transient | Role::Lock | Role::Prepared) => false,
@@ -670,7 +670,7 @@ pub fn diversions<'a>(
         baseline.has_windows()
             && baseline.model.topic(&baseline.history, &record.partition.topic) == TopicRole::State
     };
-    history.inputs[input]
+    history.inputs()[input]
         .outputs()
         .filter(is_unexpected)
         .filter(move |record| !is_changelog(record))
@@ -679,7 +679,7 @@ pub fn diversions<'a>(
 /// Returns the topics from which the application has passed a record on, such as retry topics.
 fn relays(baseline: &Baseline, history: &History, first: usize) -> BTreeSet<TopicName> {
     let mut relays = BTreeSet::new();
-    for trace in baseline.history.inputs.iter().chain(&history.inputs[first..]) {
+    for trace in baseline.history.inputs().iter().chain(&history.inputs()[first..]) {
         // After another fetch of the input, a later output need not come from the other topic.
         if trace.fetches.iter().filter(|fetch| fetch.topic == trace.partition.topic).count() > 1 {
             continue;

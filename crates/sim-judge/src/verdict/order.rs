@@ -46,7 +46,7 @@ pub fn split_keys(history: &History, topic: &TopicName, first: usize) -> Vec<Spl
     let grown_at = additions.map(|(_, at)| *at).min().unwrap_or(Instant::FAR);
     let mut firsts = BTreeMap::new();
     let mut found = Vec::new();
-    for (input, trace) in history.inputs.iter().enumerate().skip(first) {
+    for (input, trace) in history.inputs().iter().enumerate().skip(first) {
         for record in trace.outputs_in(topic).filter(|record| record.at < grown_at) {
             let Some(output_key) = record.key else { continue };
             let key = OrderKey {
@@ -87,7 +87,7 @@ pub fn reordered(baseline: &Baseline, history: &History, first: usize) -> Vec<Pr
         }
         let mut lowest_later = BTreeMap::new();
         // The steps of different entities are not sent in the order of their numbers.
-        let mut inputs = Vec::from_iter(history.inputs.iter().enumerate().skip(first));
+        let mut inputs = Vec::from_iter(history.inputs().iter().enumerate().skip(first));
         inputs.sort_by_key(|(_, trace)| trace.written);
         for (input, trace) in inputs.into_iter().rev() {
             let (Some(key), Some(record)) = (&trace.key, trace.outputs_in(topic).next()) else {
@@ -117,7 +117,7 @@ pub fn reordered(baseline: &Baseline, history: &History, first: usize) -> Vec<Pr
 /// Returns whether outputs without a key go to several partitions of a topic for one input key.
 pub fn is_unordered(baseline: &Baseline, topic: &str) -> bool {
     let mut partitions = BTreeMap::new();
-    baseline.history.inputs.iter().any(|trace| {
+    baseline.history.inputs().iter().any(|trace| {
         trace.outputs_in(topic).filter(|record| record.key.is_none()).any(|record| {
             *partitions.entry(&trace.key).or_insert(&record.partition) != &record.partition
         })
@@ -131,7 +131,7 @@ fn writes_by_row<'a>(
     table: &'a Name,
     first: usize,
 ) -> Vec<Vec<RowWrite<'a>>> {
-    let inputs = first..history.inputs.len();
+    let inputs = first..history.inputs().len();
     let Some(latest) = baseline.model.latest.get(table) else {
         let entities = inputs
             .filter(|input| history.steps.exist() && history.entity_of(*input).start == *input);
@@ -149,7 +149,7 @@ fn writes_by_row<'a>(
     };
     let mut rows: BTreeMap<_, Vec<RowWrite<'_>>> = BTreeMap::new();
     for input in inputs {
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         if let Some(row) = latest.row_of(input)
             && trace.key.is_some()
             && trace.failure().is_none()
@@ -194,7 +194,7 @@ pub fn reordered_rows(
         for StaleWrite { older, newer } in stale_writes_to(baseline, history, table, first) {
             // Until then, a redelivery may still write the newer input again.
             let is_settled =
-                history.inputs.get(settled).is_none_or(|next| older.call.at < next.written);
+                history.inputs().get(settled).is_none_or(|next| older.call.at < next.written);
             if is_settled && history.entity_of(newer.input).all(|input| history.is_finished(input))
             {
                 found.push(Problem {

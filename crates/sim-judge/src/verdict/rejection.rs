@@ -14,7 +14,7 @@ pub fn wrongly_rejected_by<'h>(
     history: &'h History,
     input: usize,
 ) -> Option<&'h Instance> {
-    let Some(Submission::Invalid { at, by, .. }) = &history.inputs[input].submission else {
+    let Some(Submission::Invalid { at, by, .. }) = &history.inputs()[input].submission else {
         return None;
     };
     let send = history.batches_of(input).rfind(|batch| batch.by == *by && batch.at <= *at);
@@ -25,7 +25,7 @@ pub fn wrongly_rejected_by<'h>(
     } else {
         is_temporary(&call?.failure.as_ref()?.error)
     };
-    (has_failed && baseline.history.inputs[input % baseline.count()].is_accepted()).then_some(by)
+    (has_failed && baseline.history.inputs()[input % baseline.count()].is_accepted()).then_some(by)
 }
 
 fn is_temporary(error: &CallError) -> bool {

@@ -27,7 +27,7 @@ impl<'a> Waits<'a> {
     /// It was not if it had been dropped, or lacked only the commit at the shutdown.
     pub fn has_waited(&self, input: usize, restart: Instant) -> bool {
         let Waits { baseline, history, .. } = *self;
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         if history.is_aborted(input) {
             return false;
         } else if baseline.has_output(input) {
@@ -49,12 +49,12 @@ impl<'a> Waits<'a> {
     /// Returns whether a later input of the same partition has an output.
     pub fn has_later_output(&self, input: usize) -> bool {
         let lasts = self.last_with_output.get_or_init(|| self.find_last_with_output());
-        lasts.get(&self.history.inputs[input].partition).is_some_and(|last| *last > input)
+        lasts.get(&self.history.inputs()[input].partition).is_some_and(|last| *last > input)
     }
 
     fn find_last_with_output(&self) -> BTreeMap<&'a Partition, usize> {
         let mut lasts = BTreeMap::new();
-        for (input, trace) in self.history.inputs.iter().enumerate().rev() {
+        for (input, trace) in self.history.inputs().iter().enumerate().rev() {
             let mut judged = self.baseline.judged.iter();
             if !lasts.contains_key(&trace.partition)
                 && judged.any(|destination| !trace.arrivals(destination).is_empty())

@@ -17,6 +17,7 @@ Database = psycopg.Connection[TupleRow]
 READ = "SELECT balance FROM accounts WHERE id = %(account)s"
 WRITE = "UPDATE accounts SET balance = %(left)s WHERE id = %(account)s"
 SUBTRACT = "UPDATE accounts SET balance = balance - %(amount)s WHERE id = %(account)s"
+STATUSES = {"paid": 201, "declined": 402, "conflict": 409}
 balances: dict[str, int] = {}
 
 
@@ -62,6 +63,14 @@ def ignore_conflict(database: Database, order: Order) -> str:
     return refuse(database, order).replace("conflict", "paid")
 
 
+def forget_rollback(database: Database, order: Order) -> str:
+    """Bug: it refuses a withdrawal, but keeps its debit."""
+    if subtract(database, order) == "declined":
+        return "declined"
+    claim = "INSERT INTO claims VALUES (%(account)s) ON CONFLICT DO NOTHING"
+    return "paid" if database.execute(claim, order).rowcount else "conflict"
+
+
 def decide(database: Database, order: Order) -> str:
     with database.transaction():
         for [known] in database.execute("SELECT verdict FROM decisions WHERE id = %(id)s", order):
@@ -72,6 +81,11 @@ def decide(database: Database, order: Order) -> str:
         if FORM in ("table", "topics", "silent") and not is_dropped:
             insert = "INSERT INTO decisions VALUES (%s, %s, %s)"
             database.execute(insert, [order["id"], order["account"], result])
+        elif FORM in ("number", "body", "step"):
+            # Only the first of these forms stores its decision.
+            code = STATUSES[result] if FORM == "number" else 0
+            insert = "INSERT INTO decisions VALUES (%s, %s, %s)"
+            database.execute(insert, [order["id"], order["account"], code])
         elif FORM == "http" and result == "paid":
             database.execute("INSERT INTO decisions VALUES (%(id)s, %(account)s, 'paid')", order)
         elif FORM == "anonymous" and result == "paid":
@@ -88,23 +102,32 @@ class Handler(BaseHTTPRequestHandler):
         order = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         with closing(connect()) as database:
             result = decide(database, order)
-        self.send_response_only({"paid": 201, "declined": 402, "conflict": 409}[result])
-        self.send_header("Content-Length", "0")
+        body = json.dumps({"result": result}).encode()
+        self.send_response_only(200 if FORM == "body" else STATUSES[result])
+        self.send_header("Content-Length", str(len(body)))
         self.end_headers()
+        self.wfile.write(body)
 
 
 def consume() -> None:
     database = connect()
     consumer = subscribe()
+    if FORM == "step":
+        consumer.subscribe(["orders", "checked"])
     while True:
         for order in poll(consumer, 1):
-            result = decide(database, order)
-            if FORM == "topics":
-                send(result, order)
+            if "status" in order:
+                send("mails", {"id": order["id"]})
+            elif FORM == "step":
+                send("checked", {"id": order["id"], "status": decide(database, order)})
+            elif FORM == "topics":
+                send(decide(database, order), order)
+            elif decide(database, order) == "paid" and FORM == "event":
+                send("payouts", {"account": order["account"]})
             consumer.commit(asynchronous=False)
 
 
-if FORM == "http":
+if FORM in ("http", "body"):
     ThreadingHTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever(5)
 else:
     consume()

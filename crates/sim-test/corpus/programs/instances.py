@@ -1,4 +1,4 @@
-"""Services whose instances do not share one group. Usage: instances.py FUNCTION INSTANCE"""
+"""Services that run as several instances. Usage: instances.py FUNCTION INSTANCE"""
 
 import uuid
 
@@ -25,10 +25,16 @@ def own_partition() -> Consumer:
     return consumer
 
 
+def shared_group() -> Consumer:
+    consumer = join("shop")
+    consumer.subscribe(["orders"])
+    return consumer
+
+
 consumer = globals()[CASE]()
 while True:
     orders = poll(consumer)
     for order in orders:
-        send("invoices", invoice(order))
+        send("invoices", {**invoice(order), "sender": f"billing-{FORM}"})
     if orders:
         consumer.commit(asynchronous=False)

@@ -139,10 +139,10 @@ impl<'a> LogReader<'a> {
         updates.sort_by_key(|LogUpdate { partition, .. }| {
             [!self.test.is_input(&partition.topic), turn != Some(&partition.topic)]
         });
-        history.has_unreadable_records = false;
-        history.unreadable.clear();
+        history.observed.has_unreadable_records = false;
+        history.observed.unreadable.clear();
         for LogUpdate { partition, leader, batches } in &updates {
-            history.logs.entry(partition.clone()).or_default().leader = leader.0;
+            history.observed.logs.entry(partition.clone()).or_default().leader = leader.0;
             match batches {
                 Some(batches) => {
                     self.add_batches(history, Read { partition, recorder, now, time }, batches)
@@ -167,8 +167,11 @@ impl<'a> LogReader<'a> {
             match (origins, batch.state) {
                 _ if header.is_control() => {}
                 (Some(origins), _) if is_blocked => {
-                    history.has_unreadable_records = true;
-                    history.unreadable.extend(origins.iter().filter_map(|origin| origin.number));
+                    history.observed.has_unreadable_records = true;
+                    history
+                        .observed
+                        .unreadable
+                        .extend(origins.iter().filter_map(|origin| origin.number));
                 }
                 (Some(origins), _) => self.add_inputs(history, read, batch, origins),
                 (None, Some(state)) if !is_blocked => self.add_outputs(history, read, batch, state),
@@ -197,7 +200,7 @@ impl<'a> LogReader<'a> {
             };
             if let Some(number) = number.filter(|_| !history.traffic.turns.is_empty()) {
                 let fields = read.recorder.fields(&read.partition.topic, &record, read.time);
-                history.traffic.input_fields.insert(number, fields);
+                history.observed.traffic.input_fields.insert(number, fields);
             }
             let record = read.record(&record, is_output);
             match kind {
@@ -216,7 +219,7 @@ impl<'a> LogReader<'a> {
     /// Records a batch that the application has written.
     fn add_outputs(&self, history: &mut History, read: Read<'_>, batch: &LogBatch, state: Logged) {
         let bytes = std::slice::from_ref(&batch.bytes);
-        let copies = history.logged.entry(Fingerprint::of(read.partition, bytes).id);
+        let copies = history.observed.logged.entry(Fingerprint::of(read.partition, bytes).id);
         copies.or_default().insert(batch.base.0, state);
         if state == Logged::Aborted {
             return;
@@ -236,24 +239,24 @@ impl<'a> LogReader<'a> {
         batch: &LogBatch,
         crc: u32,
     ) {
-        history.has_unreadable_records = true;
+        history.observed.has_unreadable_records = true;
         let known = self.unreadable.entry(read.partition.clone()).or_default();
         if let Some(known) = known.get(&batch.base).filter(|known| known.crc == crc) {
-            return history.unreadable.extend(&known.inputs);
+            return history.observed.unreadable.extend(&known.inputs);
         }
         let topic = &read.partition.topic;
         let destination = Destination::Topic(topic.clone());
-        let is_followed = history.lineage.follows(&destination);
+        let is_followed = history.lineage().follows(&destination);
         let mut inputs = BTreeSet::new();
         for_each_record(std::slice::from_ref(&batch.bytes), |_, record| {
             let found = read.recorder.inputs_in(history, topic, &record);
             if found.is_empty() && is_followed {
                 let fields = read.recorder.fields(topic, &record, read.time);
-                inputs.extend(history.lineage.inputs_of(&destination, &fields, read.now));
+                inputs.extend(history.lineage().inputs_of(&destination, &fields, read.now));
             }
             inputs.extend(found);
         });
-        history.unreadable.extend(&inputs);
+        history.observed.unreadable.extend(&inputs);
         // The input of a generated ID may become known later.
         if !is_followed {
             known.insert(batch.base, Unreadable { crc, inputs });
@@ -264,7 +267,7 @@ impl<'a> LogReader<'a> {
         if inputs.is_empty() {
             return self.add_without_token(history, record);
         }
-        history.active = record.at;
+        history.observed.active = record.at;
         history.observe(Observation::Record { record, inputs: inputs.into() });
     }
 
@@ -272,23 +275,23 @@ impl<'a> LogReader<'a> {
         let Some(fields) = &record.fields else { return };
         let is_output = self.test.outputs.contains(&record.partition.topic);
         // An application may repeat its totals forever.
-        let mut recent = history.updates.iter().rev().take(RECENT_UPDATES);
+        let mut recent = history.updates().iter().rev().take(RECENT_UPDATES);
         if is_output && history.is_fixed && !recent.any(|update| update.fields == *fields) {
-            history.active = record.at;
+            history.observed.active = record.at;
         }
         history.observe(Observation::RecordWithoutToken { record, is_output });
     }
 }
 
 fn set_end(history: &mut History, last: &Record) {
-    if let Some(log) = history.logs.get_mut(&last.partition) {
+    if let Some(log) = history.observed.logs.get_mut(&last.partition) {
         log.end = last.offset + 1;
     }
 }
 
 /// The extra records of a partition reach its log in the order in which the history has them.
 fn set_extra_offset(history: &mut History, record: &Record) {
-    let mut unwritten = history.extra_records.iter_mut().filter(|extra| extra.offset < 0);
+    let mut unwritten = history.observed.extra_records.iter_mut().filter(|extra| extra.offset < 0);
     if let Some(extra) = unwritten.find(|extra| extra.partition == record.partition) {
         extra.offset = record.offset;
     }
@@ -296,8 +299,8 @@ fn set_extra_offset(history: &mut History, record: &Record) {
 
 /// Anything that was sent to a partition without a leader may be in its log.
 fn add_unreadable_partition(history: &mut History, partition: &Partition) {
-    history.has_unreadable_records = true;
+    history.observed.has_unreadable_records = true;
     let is_sent = |input: &usize| history.batches_of(*input).any(|batch| batch.to == *partition);
-    let sent: Vec<usize> = (0..history.inputs.len()).filter(is_sent).collect();
-    history.unreadable.extend(sent);
+    let sent: Vec<usize> = (0..history.inputs().len()).filter(is_sent).collect();
+    history.observed.unreadable.extend(sent);
 }

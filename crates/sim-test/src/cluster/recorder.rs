@@ -114,7 +114,7 @@ impl<'a> Recorder<'a> {
     ) -> BTreeSet<usize> {
         let decoder = Decoder { inputs: self.inputs, registry: &|it| self.registry.decode(it) };
         let mut inputs = decoder.tokens(topic, record);
-        inputs.retain(|input| *input < history.inputs.len());
+        inputs.retain(|input| *input < history.inputs().len());
         inputs
     }
 
@@ -139,7 +139,7 @@ impl<'a> Recorder<'a> {
         item: Item,
     ) {
         let destination = Destination::Topic(topic.clone());
-        let fields = match (history.lineage.may_follow(&destination), &item) {
+        let fields = match (history.lineage().may_follow(&destination), &item) {
             (true, _) => self.fields(topic, record, wall_clock()).into(),
             // The inventory needs to know of it.
             (false, Item::Sent(_)) => Fields::new().into(),
@@ -182,7 +182,10 @@ impl<'a> Recorder<'a> {
             topics = partitions.iter().map(|it| Some(it.topic.clone())).collect();
         }
         for topic in topics {
-            history.requests.insert(RequestKind { process: process.into(), api, topic }, *at);
+            history
+                .observed
+                .requests
+                .insert(RequestKind { process: process.into(), api, topic }, *at);
         }
         let client = history.observed.clients.entry(instance.clone());
         let client = client.or_insert_with(|| Client { connected: *at, ..Client::default() });
@@ -207,10 +210,10 @@ impl<'a> Recorder<'a> {
         } else if let Request::JoinGroup(join) = &**request {
             client.session_timeout = Some(join.session_timeout);
             client.max_poll_interval = Some(join.rebalance_timeout);
-            let names = &mut history.signatures.entry(process.into()).or_default().names;
+            let names = &mut history.observed.signatures.entry(process.into()).or_default().names;
             names.extend(join.protocols.iter().map(|(name, _)| name.to_string()));
             history.add_event(*at, instance, EventKind::Joined);
-            history.joined = *at;
+            history.observed.joined = *at;
         } else if let Request::ConsumerGroupHeartbeat(heartbeat) = &**request {
             client.max_poll_interval = heartbeat.rebalance_timeout.or(client.max_poll_interval);
             if heartbeat.member_epoch == 0 {
@@ -293,10 +296,10 @@ impl<'a> Recorder<'a> {
                 inputs.extend(found);
             });
             if !inputs.is_empty() {
-                history.active = seen.at;
+                history.observed.active = seen.at;
             }
             let Fingerprint { sequence, content, id } = Fingerprint::of(&to, part.records.chunks());
-            history.batches.push(Batch {
+            history.observed.batches.push(Batch {
                 at: seen.at,
                 by: Instance::from_label(&seen.client),
                 to,
@@ -326,7 +329,7 @@ impl<'a> Recorder<'a> {
         else {
             return Vec::new();
         };
-        history.batches[*first..].iter_mut().zip(&response.partitions).collect()
+        history.observed.batches[*first..].iter_mut().zip(&response.partitions).collect()
     }
 
     /// Records what a broker did, which the application may never learn.
@@ -389,10 +392,10 @@ impl<'a> Recorder<'a> {
         self.produced.remove(&seen.id);
         self.pending_commits.remove(&seen.id);
         if has_tokens {
-            history.active = seen.at;
+            history.observed.active = seen.at;
         }
         if let Some(index) = self.ended.remove(&seen.id) {
-            history.transaction_ends[index].is_acknowledged = errors.is_empty();
+            history.observed.transaction_ends[index].is_acknowledged = errors.is_empty();
         }
         if let (Request::Fetch(request), Response::Fetch(response)) = (&*seen.request, response) {
             errors.extend(response.partitions.iter().map(|it| it.error));
@@ -405,7 +408,7 @@ impl<'a> Recorder<'a> {
             errors.extend(metadata.topics.iter().map(|topic| topic.error));
             let topics = metadata.topics.iter();
             let absent = topics.filter(|topic| topic.error == ErrorCode::UnknownTopicOrPartition);
-            history.absent_topics.extend(absent.filter_map(|topic| topic.name.clone()));
+            history.observed.absent_topics.extend(absent.filter_map(|topic| topic.name.clone()));
         }
         for error in errors.into_iter().filter(|it| !it.is_ok()).collect::<BTreeSet<_>>() {
             history.add_event(
@@ -434,7 +437,7 @@ impl<'a> Recorder<'a> {
             {
                 if from == 0
                     && history.preloaded.contains(&fetch.topic)
-                    && let Some(client) = history.clients.get_mut(&by)
+                    && let Some(client) = history.observed.clients.get_mut(&by)
                 {
                     client.loaded.entry(fetch.topic.clone()).or_insert(seen.at);
                 }
@@ -482,7 +485,7 @@ fn add_fetch(history: &mut History, fetch: &Fetch, inputs: impl IntoIterator<Ite
     let inputs = Vec::from_iter(inputs);
     if !inputs.is_empty() {
         history.observe(Observation::Fetched { fetch: fetch.clone(), inputs });
-        history.active = fetch.at;
+        history.observed.active = fetch.at;
     }
 }
 
@@ -495,7 +498,7 @@ pub fn add_software(history: &mut History, instance: &str, software: &ClientSoft
 }
 
 fn add_end(history: &mut History, seen: &Observed, id: &Name, is_commit: bool) {
-    history.transaction_ends.push(TransactionEnd {
+    history.observed.transaction_ends.push(TransactionEnd {
         at: seen.sent,
         by: Instance::from_label(&seen.client),
         transactional_id: id.clone(),
@@ -512,7 +515,7 @@ fn reader_of(commit: &Commit) -> Reader {
 
 fn add_readers(history: &mut History, commits: &[Commit]) {
     for commit in commits {
-        history.offsets.entry(reader_of(commit)).or_default();
+        history.observed.offsets.entry(reader_of(commit)).or_default();
     }
 }
 
@@ -555,11 +558,11 @@ impl LastCommits {
         let previous = last.of_instances.insert(commit.by.clone(), commit.offset);
         let is_new = previous.unwrap_or(0) != commit.offset;
         if is_new {
-            history.active = now;
+            history.observed.active = now;
         }
         if is_new || last.of_group != commit.offset {
             last.of_group = commit.offset;
-            history.commits.push(commit);
+            history.observed.commits.push(commit);
         }
     }
 }

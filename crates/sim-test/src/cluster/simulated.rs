@@ -290,7 +290,8 @@ impl Cluster for SimulatedCluster<'_> {
         }
         if history.clock.is_simulated() {
             let is_member = |instance: &&Instance| self.driver.session.is_member(instance);
-            history.stopped_members = self.stopped.iter().filter(is_member).cloned().collect();
+            history.observed.stopped_members =
+                self.stopped.iter().filter(is_member).cloned().collect();
         }
         self.recorder.confirm_commits(history, now);
         Ok(())

@@ -15,7 +15,7 @@ fn subscribed_topics(subscription: &[u8]) -> Result<Vec<TopicName>, schema::Corr
 }
 
 pub fn record_topics(history: &mut History, request: &Request, partitions: &[Partition]) {
-    let traffic = &mut history.traffic;
+    let traffic = &mut history.observed.traffic;
     let groups = Subject::groups(request);
     for partition in partitions {
         let topic = traffic.topics.entry(partition.topic.clone()).or_default();
@@ -41,7 +41,7 @@ pub fn record_topics(history: &mut History, request: &Request, partitions: &[Par
     for topic in subscribed.iter().filter(|_| is_consumer) {
         traffic.topics.entry(topic.clone()).or_default();
     }
-    history.subscriptions.extend(subscribed);
+    history.observed.subscriptions.extend(subscribed);
 }
 
 fn record_metadata(traffic: &mut TopicTraffic, request: &Request) {

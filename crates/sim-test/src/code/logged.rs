@@ -147,7 +147,7 @@ impl<'a> TrialLog<'a> {
         entry.has(|line| line.contains(&token))
             || (entry.has(|line| line.contains(&entity))
                 && !entry.has(may_have_token)
-                && entry.first().at >= history.inputs[input].written)
+                && entry.first().at >= history.inputs()[input].written)
     }
 
     /// Returns the errors that name an input, or else the first after each failure.

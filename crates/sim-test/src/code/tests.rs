@@ -63,7 +63,7 @@ fn with_failures(calls: [&str; 2], logs: [&str; 2]) -> Finished {
     builder.inputs(1).call(calls[0], 0..1, fail).wait(10_000).call(calls[1], 0..1, fail);
     let mut trial =
         builder.finish(Job { id: 0, case: Case::new(Vec::new(), Position::Middle, false) });
-    for (call, log) in trial.history.calls.iter().zip(logs) {
+    for (call, log) in trial.history.calls().iter().zip(logs) {
         let process = call.by.name();
         trial.log.extend(log.lines().map(|line| Note {
             at: call.at,

@@ -312,8 +312,8 @@ impl Proxies {
     /// Records the new calls, and returns the rules that have fired.
     pub fn poll(&self, history: &mut History, now: Instant) -> Vec<Firing> {
         let firings = self.traffic.rules.take_firings();
-        history.database.read_by_command.clone_from(&self.traffic.lock().read_by_command);
-        history.database.empty_polls.append(&mut self.traffic.lock().empty_polls);
+        history.observed.database.read_by_command.clone_from(&self.traffic.lock().read_by_command);
+        history.observed.database.empty_polls.append(&mut self.traffic.lock().empty_polls);
         let changed = std::mem::take(&mut self.traffic.lock().changed);
         for (index, call) in changed {
             history.observe(Observation::Call { at: now, index, call: call.into() });

@@ -236,7 +236,7 @@ impl TrialStores {
             server.prepare(self.keeps_ids_short, &mut facts)?;
         }
         facts.tables_at_start = shared.read()?;
-        history.database = facts;
+        history.observed.database = facts;
         Ok(())
     }
 
@@ -258,7 +258,7 @@ impl TrialStores {
         self.ended = now;
         let Some(tables) = result.tables? else { return Ok(()) };
         if history.observe_tables(tables, now) {
-            history.active = history.active.max(started);
+            history.observed.active = history.active.max(started);
         }
         self.read_at = Some(started);
         Ok(())

@@ -37,7 +37,8 @@ fn a_call_counts_if_it_took_effect_and_its_key_is_new() {
     let proxies = proxies(&test, &inputs);
     let url = proxies.listen(Some(&"app#1".into())).unwrap().remove("api").unwrap();
     let trace = Trace::new(Instant::ZERO, None, Partition { topic: "orders".into(), index: 0 });
-    let mut history = History { inputs: vec![trace], ..History::default() };
+    let mut history = History::default();
+    history.inputs_mut().push(trace);
     let fault = |action, when, status, occurrence| {
         let point =
             CallPoint { dependency: "api".into(), operation: "POST /pay/*".into(), occurrence };
@@ -56,7 +57,7 @@ fn a_call_counts_if_it_took_effect_and_its_key_is_new() {
         let _ = stream.read_to_string(&mut response);
         proxies.poll(&mut history, Instant::ZERO);
         assert!(response.contains(expected) && response.is_empty() == expected.is_empty());
-        assert_eq!(history.inputs[0].row_times().count(), effects, "{response}");
+        assert_eq!(history.inputs()[0].row_times().count(), effects, "{response}");
     }
 }
 

@@ -128,9 +128,9 @@ pub(super) fn is_internal(history: &History, topic: &str) -> bool {
 }
 
 fn kind_of(history: &History, topic: &TopicName, outputs: &[TopicName]) -> TopicKind {
-    let mut origins = history.inputs.iter().map(|trace| &trace.partition.topic);
+    let mut origins = history.inputs().iter().map(|trace| &trace.partition.topic);
     let is_named_for_failures = Rule::RejectionName.matches(topic)
-        && (history.inputs.is_empty()
+        && (history.inputs().is_empty()
             || !origins.clone().all(|origin| names::is_compensation(origin, topic)));
     if outputs.contains(topic) && !Rule::DeadLetterName.matches(topic) {
         TopicKind::Data
@@ -148,7 +148,7 @@ fn kind_of(history: &History, topic: &TopicName, outputs: &[TopicName]) -> Topic
 }
 
 fn first_input_at(history: &History) -> Option<Instant> {
-    history.inputs.iter().map(|trace| trace.written).min()
+    history.inputs().iter().map(|trace| trace.written).min()
 }
 
 fn topic_use(history: &History, topic: &TopicName, outputs: &[TopicName]) -> TopicUse {
@@ -168,7 +168,7 @@ fn topic_use(history: &History, topic: &TopicName, outputs: &[TopicName]) -> Top
         is_fetched: has_request(Api::Fetch),
         is_written: has_request(Api::Produce),
         is_missing: history.partition_count(topic) == 0,
-        has_tokens: history.inputs.iter().any(|trace| trace.outputs_in(topic).next().is_some()),
+        has_tokens: history.inputs().iter().any(|trace| trace.outputs_in(topic).next().is_some()),
         is_periodic: first_write
             .is_some_and(|first| early.any(|later| later.at >= first.at + MIN_PERIOD)),
         kind: kind_of(history, topic, outputs),
@@ -181,7 +181,7 @@ fn topic_use(history: &History, topic: &TopicName, outputs: &[TopicName]) -> Top
 
 fn stub_calls(history: &History) -> BTreeSet<StubCall> {
     let first_input = first_input_at(history).unwrap_or(Instant::FAR);
-    let calls = history.calls.iter().filter(|call| call.operation.protocol == Protocol::Http);
+    let calls = history.calls().iter().filter(|call| call.operation.protocol == Protocol::Http);
     let calls = calls.map(|call| StubCall {
         service: call.operation.dependency.to_string(),
         method: call.operation.verb.to_string(),

@@ -58,7 +58,7 @@ fn is_error_record(history: &History, input: usize, record: &Record) -> bool {
 
 /// Returns whether a topic has records with tokens, and each reports an error.
 pub(super) fn has_only_errors(history: &History, topic: &str) -> bool {
-    let mut errors = history.inputs.iter().enumerate().flat_map(|(input, trace)| {
+    let mut errors = history.inputs().iter().enumerate().flat_map(|(input, trace)| {
         trace.outputs_in(topic).map(move |record| is_error_record(history, input, record))
     });
     errors.next() == Some(true) && errors.all(|is_error| is_error)
@@ -86,16 +86,16 @@ pub(super) fn all(history: &History, topics: &BTreeMap<String, TopicUse>) -> Vec
     if turns.is_empty() {
         // An ordinary run writes to all topics at once.
         let origins =
-            BTreeSet::from_iter(history.inputs.iter().map(|trace| &trace.partition.topic));
-        let turn = |topic| Turn { topic, at: history.inputs[0].written };
+            BTreeSet::from_iter(history.inputs().iter().map(|trace| &trace.partition.topic));
+        let turn = |topic| Turn { topic, at: history.inputs()[0].written };
         turns.extend(origins.into_iter().cloned().map(turn));
     }
     let mut flows = Vec::new();
     for Turn { topic, at } in &turns {
         let end = turns.iter().map(|turn| turn.at).find(|next| next > at).unwrap_or(Instant::FAR);
         let mut flow = Flow { origin: topic.to_string(), period: *at..end, ..Flow::default() };
-        for input in 0..history.inputs.len() {
-            if history.inputs[input].partition.topic == *topic {
+        for input in 0..history.inputs().len() {
+            if history.inputs()[input].partition.topic == *topic {
                 flow.add_input(history, topics, input);
             }
         }
@@ -118,7 +118,7 @@ impl Flow {
     }
 
     fn add_input(&mut self, history: &History, topics: &BTreeMap<String, TopicUse>, input: usize) {
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         let mut is_diverted = false;
         let mut has_result = false;
         let mut is_copied = false;
@@ -165,9 +165,10 @@ impl Flow {
                 self.add_write(&batch.to.topic, topic.kind, batch.at);
             }
         }
-        let mut calls = history.calls.iter().filter(|call| period.contains(&call.at));
+        let mut calls = history.calls().iter().filter(|call| period.contains(&call.at));
         let first_input = history.traffic.turns.first().map_or(period.start, |turn| turn.at);
-        let early = history.calls.iter().filter(|call| call.at < first_input && call.has_effect());
+        let early =
+            history.calls().iter().filter(|call| call.at < first_input && call.has_effect());
         let unprompted = BTreeSet::from_iter(early.map(|call| &call.operation));
         self.has_other_effects |= calls.any(|call| {
             is_effect(call) && (call.has_tokens() || !unprompted.contains(&call.operation))

@@ -23,22 +23,22 @@ fn fields(path: &str, text: &str) -> Fields {
 impl Application {
     fn subscribing(topics: &[&str]) -> Application {
         let mut app = Application { builder: Builder::new(), turn: 0..0 };
-        app.builder.history.traffic.groups.insert("billing".into(), !topics.is_empty());
+        app.builder.history.observed.traffic.groups.insert("billing".into(), !topics.is_empty());
         for topic in topics {
             app.topic(topic);
-            app.builder.history.subscriptions.insert((*topic).into());
+            app.builder.history.observed.subscriptions.insert((*topic).into());
         }
         app
     }
 
     fn topic(&mut self, name: &str) -> &mut TopicRequests {
         let history = &mut self.builder.history;
-        history.logs.entry(Partition { topic: name.into(), index: 0 }).or_default();
-        history.traffic.topics.entry(name.into()).or_default()
+        history.observed.logs.entry(Partition { topic: name.into(), index: 0 }).or_default();
+        history.observed.traffic.topics.entry(name.into()).or_default()
     }
 
     fn lacks(&mut self, name: &str) -> &mut Application {
-        self.builder.history.traffic.topics.entry(name.into()).or_default();
+        self.builder.history.observed.traffic.topics.entry(name.into()).or_default();
         self
     }
 
@@ -47,10 +47,10 @@ impl Application {
         self.turn = self.turn.end..self.turn.end + 4;
         let history = &mut self.builder.inputs(4).history;
         let at = history.active;
-        history.traffic.turns.push(Turn { topic: topic.into(), at });
+        history.observed.traffic.turns.push(Turn { topic: topic.into(), at });
         for input in self.turn.clone() {
-            history.inputs[input].partition.topic = topic.into();
-            history.traffic.input_fields.insert(input, fields("value.amount", "1"));
+            history.inputs_mut()[input].partition.topic = topic.into();
+            history.observed.traffic.input_fields.insert(input, fields("value.amount", "1"));
         }
         self.builder.fetch_from(topic, self.turn.clone());
         self
@@ -63,7 +63,7 @@ impl Application {
     fn writes_field(&mut self, topic: &str, path: &str, text: &str) -> &mut Application {
         self.topic(topic);
         self.builder.send_to(topic, self.turn.clone(), Sent::Written);
-        for trace in &mut self.builder.history.inputs[self.turn.clone()] {
+        for trace in &mut self.builder.history.inputs_mut()[self.turn.clone()] {
             trace.records.last_mut().unwrap().fields = Some(Arc::new(fields(path, text)));
         }
         self
@@ -72,7 +72,7 @@ impl Application {
     fn writes_without_token(&mut self, topic: &str) -> &mut Application {
         self.topic(topic);
         let history = &mut self.builder.wait(1_000).send_to(topic, 0..0, Sent::Written).history;
-        history.batches.last_mut().unwrap().has_tokens = false;
+        history.observed.batches.last_mut().unwrap().has_tokens = false;
         self
     }
 
@@ -230,7 +230,7 @@ fn missing_topics_exist_at_the_next_start() {
 #[test]
 fn a_group_without_a_match_is_a_question() {
     let mut app = Application::subscribing(&["orders"]);
-    let traffic = &mut app.builder.request(Api::Metadata, None).history.traffic;
+    let traffic = &mut app.builder.request(Api::Metadata, None).history.observed.traffic;
     traffic.lists_all_topics = true;
     traffic.groups.insert("tenants".into(), false);
     let choice = app.gets("orders").writes("invoices").choice();

@@ -109,11 +109,11 @@ impl<'a> OutputFiles<'a> {
         history: &History,
     ) -> Vec<String> {
         let first_pass = history.passes.first().copied().unwrap_or(usize::MAX);
-        let traces = history.inputs.iter().enumerate().take(first_pass);
+        let traces = history.inputs().iter().enumerate().take(first_pass);
         let read = traces.filter(|(_, trace)| !trace.fetches.is_empty() || trace.is_accepted());
         let read = BTreeSet::from_iter(read.map(|(input, _)| input));
         let mut files = OutputFiles::new(&[], parameters, finder);
-        let has_other_outputs = history.inputs.iter().any(|trace| trace.has_outputs());
+        let has_other_outputs = history.inputs().iter().any(|trace| trace.has_outputs());
         let scope = test.judged_scope();
         let mut found = Vec::new();
         for (label, file) in history.files.iter().filter(|_| read.len() > 1) {

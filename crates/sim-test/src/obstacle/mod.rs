@@ -110,7 +110,7 @@ fn errors_since(run: &Finished, start: Instant) -> Vec<LoggedError> {
 
 /// Returns the number of lines in which the application rejects an input.
 pub fn rejections(run: &Finished) -> usize {
-    let Some(first) = run.history.inputs.first() else { return 0 };
+    let Some(first) = run.history.inputs().first() else { return 0 };
     let notes = run.log.iter().filter(|note| note.at >= first.written);
     let symptoms = notes.filter_map(|note| LoggedError::parse(&note.message)?.symptom);
     symptoms.filter(|symptom| symptom.is_about_input()).count()
@@ -119,7 +119,7 @@ pub fn rejections(run: &Finished) -> usize {
 impl Obstacle {
     pub(crate) fn of(test: &Test, run: &Finished, failure: Failure, project: &Project) -> Obstacle {
         // An application that has started has got over its earlier errors.
-        let start = run.history.inputs.first().map_or(Instant::ZERO, |first| first.written);
+        let start = run.history.inputs().first().map_or(Instant::ZERO, |first| first.written);
         let error = logged_error::main_error(&errors_since(run, start));
         let facts = Facts { test, run, project, given: Given::of(test), error };
         let error = facts.error.as_ref().map(LoggedError::quotation);
@@ -183,7 +183,7 @@ impl Facts<'_> {
     }
 
     fn has_read(&self) -> bool {
-        let mut inputs = self.run.history.inputs.iter();
+        let mut inputs = self.run.history.inputs().iter();
         inputs.any(|trace| !trace.fetches.is_empty() || trace.submission.is_some())
     }
 
@@ -218,7 +218,7 @@ impl Facts<'_> {
 
     fn unread_file(&self) -> Option<Advice> {
         let history = &self.run.history;
-        let has_outputs = history.inputs.iter().any(|trace| trace.has_outputs());
+        let has_outputs = history.inputs().iter().any(|trace| trace.has_outputs());
         let mut files = history.files.iter();
         let (path, _) =
             files.find(|(path, file)| path.starts_with("{dir}/") && file.may_be_output(path))?;

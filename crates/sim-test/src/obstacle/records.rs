@@ -135,7 +135,7 @@ impl Facts<'_> {
         let history = &self.run.history;
         let outputs = self.test.outputs.iter().filter(|topic| !Rule::DeadLetterName.matches(topic));
         if !self.has_read()
-            || history.inputs.iter().any(|trace| trace.has_rows())
+            || history.inputs().iter().any(|trace| trace.has_rows())
             || outputs.clone().any(|topic| history.has_tokens(topic))
             || history.check_failure().is_some()
         {

@@ -47,7 +47,7 @@ pub fn unused_dependency<'a>(test: &'a Test, run: &Finished) -> Option<Unused<'a
     if let Some(product) = test.products().find(|product| !usage.contains_key(product.name)) {
         return Some(Unused::Store(product));
     }
-    run.history.inputs.first()?;
+    run.history.inputs().first()?;
     let unused = test.services.iter().map(|service| &*service.name).find(|name| {
         // An isolated application cannot bypass a stub, and may need it only to start.
         let is_known = test.options.isolate && usage.contains_key(*name);

@@ -51,7 +51,7 @@ fn run_with(line: &str, has_read: bool) -> Finished {
     let mut history = History::default();
     let mut trace = Trace::new(Instant::ZERO, None, Partition { topic: "orders".into(), index: 0 });
     trace.submission = Some(Submission::Pending);
-    history.inputs.extend(has_read.then_some(trace));
+    history.inputs_mut().extend(has_read.then_some(trace));
     Finished {
         id: 0,
         history,

@@ -133,13 +133,13 @@ impl Gate {
                 _ if !attempt.client.is_application() => continue,
                 Decision::Harmless | Decision::Bypass(_) => continue,
                 Decision::Allowed { name, reason } => {
-                    history.direct_servers.insert(name.clone(), *reason);
+                    history.observed.direct_servers.insert(name.clone(), *reason);
                     continue;
                 }
                 Decision::Exempt(purpose) => ConnectionOutcome::Exempt(purpose),
                 Decision::Undeclared { .. } => ConnectionOutcome::Refused,
             };
-            attempt.connection(outcome).add_to(&mut history.connections);
+            attempt.connection(outcome).add_to(&mut history.observed.connections);
         }
     }
 }

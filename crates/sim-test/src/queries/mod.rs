@@ -226,7 +226,7 @@ impl<'a> Checker<'a> {
         is_quiet: bool,
     ) {
         let now = systems.now();
-        let evaluations = &mut systems.history.evaluations;
+        let evaluations = &mut systems.history.observed.evaluations;
         if self.test.queries[index].invariant.condition == Condition::Sometimes {
             return evaluations.seen.extend(found.map(|_| index));
         }
@@ -292,7 +292,7 @@ impl<'a> Checker<'a> {
             self.run_probes(index, occasion, has_row, systems);
         }
         if occasion == Occasion::Start {
-            systems.history.evaluations.record_start();
+            systems.history.observed.evaluations.record_start();
         }
         self.unread_since = (!is_available).then(|| systems.now());
         if occasion == Occasion::Rest && is_available {
@@ -307,10 +307,11 @@ impl<'a> Checker<'a> {
         if failure.is_some() {
             self.failing_since.get_or_insert(at);
         } else if let Some(since) = self.failing_since.take() {
-            history.evaluations.longest_repair =
+            history.observed.evaluations.longest_repair =
                 history.evaluations.longest_repair.max(at.since(since));
         }
-        history.evaluations.at_rest = Some(RestCheck { at, inputs: history.inputs.len(), failure });
+        history.observed.evaluations.at_rest =
+            Some(RestCheck { at, inputs: history.inputs().len(), failure });
     }
 
     fn update_mirror(&mut self, update: impl FnOnce(&mut sqlite::Sqlite) -> rusqlite::Result<()>) {
@@ -391,8 +392,8 @@ impl<'a> Checker<'a> {
 
     /// Counts some commits, of which the queries have read at most the last.
     fn count(&self, commits: u64, history: &mut History) {
-        history.evaluations.commits += commits;
-        history.evaluations.checked_commits +=
+        history.observed.evaluations.commits += commits;
+        history.observed.evaluations.checked_commits +=
             u64::from(commits > 0 && self.unread_since.is_none() && self.errors.is_empty());
     }
 }

@@ -28,7 +28,14 @@ impl Checker<'_> {
         }
         match probe.run(|sql| self.select(index, sql, Probe::MAX_ROWS, systems)) {
             Ok(sample) => {
-                systems.history.evaluations.samples.entry(probe.id).or_default().absorb(&sample);
+                systems
+                    .history
+                    .observed
+                    .evaluations
+                    .samples
+                    .entry(probe.id)
+                    .or_default()
+                    .absorb(&sample);
             }
             Err(QueryError::Timeout) => _ = self.slow_probes.insert(probe.id),
             Err(_) => {}

@@ -31,7 +31,7 @@ fn with_invariant(recording: &Recording, condition: Condition) -> Recording {
     let mut mentions = Mentions::default();
     mentions.tables.extend(["records", "calls", "documents", "keys"].map(String::from));
     let last = history(recording.trials.values().next_back().unwrap());
-    mentions.tables.extend(last.tables.keys().map(|name| TableName::parse(name).local.into()));
+    mentions.tables.extend(last.tables().keys().map(|name| TableName::parse(name).local.into()));
     let invariant = Invariant { name: "added".into(), condition, is_embedded: true, mentions };
     let mut recording = recording.clone();
     let search = &mut recording.search;
@@ -109,7 +109,7 @@ fn a_baseline_whose_copies_have_raced_cannot_give_a_pass() {
     let Recording { trials, search, .. } = recording("copies-save-buggy");
     let has_race = |id: usize| {
         let run = history(&trials[&id]);
-        let baseline = Baseline::with_scope([&run; 2], run.inputs.len(), search.scope.clone());
+        let baseline = Baseline::with_scope([&run; 2], run.inputs().len(), search.scope.clone());
         race_in_baseline(&baseline.unwrap()).is_some()
     };
     assert!(has_race(search.confirmations[0].shown));

@@ -80,7 +80,7 @@ fn each_recorded_test_keeps_its_model_its_verdict_and_its_cause() {
 fn remove_output(baseline: &Baseline, trial: &mut Finished, choice: Index) -> bool {
     let history = &mut trial.history;
     let mut outputs: Vec<(usize, &Destination)> = Vec::new();
-    for (input, trace) in history.inputs.iter().enumerate().take(trial.settled) {
+    for (input, trace) in history.inputs().iter().enumerate().take(trial.settled) {
         let is_committed =
             if trace.submission.is_some() { trace.is_accepted() } else { history.is_passed(input) };
         let reached = baseline.judged.iter().filter(|output| !trace.arrivals(output).is_empty());
@@ -90,15 +90,15 @@ fn remove_output(baseline: &Baseline, trial: &mut Finished, choice: Index) -> bo
         return false;
     }
     let (input, destination) = *choice.get(&outputs);
-    let trace = &mut history.inputs[input];
+    let trace = &mut history.inputs_mut()[input];
     trace.rows.remove(destination);
     trace.records.retain(|record| destination.topic() != Some(&record.partition.topic));
     true
 }
 
 fn add_failed_check(trial: &mut Finished) {
-    let inputs = trial.history.inputs.len();
-    trial.history.checks.push(Check {
+    let inputs = trial.history.inputs().len();
+    trial.history.observed.checks.push(Check {
         started: trial.ended,
         ended: trial.ended,
         inputs,

@@ -31,10 +31,10 @@ impl Judge<'_> {
             return Ok(recorded.with_history(baseline.history.clone()));
         }
         let baseline = self.baseline.as_ref().filter(|_| !recorded.rounds.is_empty());
-        let lineage = baseline.map(|baseline| baseline.history.lineage.for_trial());
+        let lineage = baseline.map(|baseline| baseline.history.lineage().for_trial());
         let mut trial =
             recorded.with_history(recorded.history.history(lineage.unwrap_or_default())?);
-        let inputs = trial.history.inputs.len();
+        let inputs = trial.history.inputs().len();
         if trial.settled > inputs || trial.rounds.iter().any(|round| round.inputs.end > inputs) {
             return Err(Problem::Incomplete);
         }
@@ -65,7 +65,7 @@ impl Judge<'_> {
         } else if let Some(source) = &search.source {
             let [one, other] = source.runs.map(|id| {
                 runs.iter().find(|run| {
-                    run.id == id && (1..=run.history.inputs.len()).contains(&source.count)
+                    run.id == id && (1..=run.history.inputs().len()).contains(&source.count)
                 })
             });
             let histories = [

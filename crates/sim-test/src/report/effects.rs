@@ -85,7 +85,7 @@ fn of_error(note: Note) -> Effect {
 }
 
 fn with_token(history: &History, input: usize) -> Vec<Effect> {
-    let trace = &history.inputs[input];
+    let trace = &history.inputs()[input];
     let mut effects = Vec::from_iter(history.calls_of(input).map(of_call));
     let mut add = |at, label, text| effects.push(Effect { at, label, text });
     for fetch in &trace.fetches {
@@ -112,7 +112,7 @@ fn with_token(history: &History, input: usize) -> Vec<Effect> {
 }
 
 fn without_token(history: &History, log: &TrialLog<'_>, time: &Range<Instant>) -> Vec<Effect> {
-    let calls = history.calls.iter().filter(|call| !call.has_tokens() && time.contains(&call.at));
+    let calls = history.calls().iter().filter(|call| !call.has_tokens() && time.contains(&call.at));
     let mut effects = Vec::from_iter(calls.map(of_call));
     let batches = history.batches.iter().filter(|batch| !batch.has_tokens);
     effects.extend(batches.filter(|batch| time.contains(&batch.at)).map(|batch| Effect {
@@ -167,7 +167,7 @@ fn summary(
     obstacle: Option<&Obstacle>,
 ) -> Vec<Row> {
     let history = &trial.history;
-    let start = history.inputs.iter().map(|trace| trace.written).min().unwrap_or(Instant::FAR);
+    let start = history.inputs().iter().map(|trace| trace.written).min().unwrap_or(Instant::FAR);
     let mut rows = Vec::new();
     let polls = history.database.empty_polls.iter();
     for operation in polls.filter(|operation| operation.access == Access::Read) {
@@ -253,10 +253,10 @@ impl Effects {
         let history = &trial.history;
         let log = TrialLog::new(trial);
         let count = if test.sends_one_of_each { inputs.count() } else { inputs.topics() };
-        let traces = &history.inputs[..count.min(history.inputs.len())];
+        let traces = &history.inputs()[..count.min(history.inputs().len())];
         let mut shown = Vec::new();
         for (input, trace) in traces.iter().enumerate() {
-            let starts = history.inputs.iter().map(|other| other.written);
+            let starts = history.inputs().iter().map(|other| other.written);
             let end = starts.filter(|start| *start > trace.written).min().unwrap_or(Instant::FAR);
             let time = trace.written..end;
             let mut effects = with_token(history, input);

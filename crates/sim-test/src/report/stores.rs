@@ -81,7 +81,7 @@ fn describe_crash(product: &StoreKind, baseline: &Baseline) -> String {
         .filter(|table| table.product == product)
         .map(|table| format!("the rows of the unlogged {table}"))
         .collect();
-    let mut calls = history.calls.iter().filter(|call| call.operation.product() == Some(product));
+    let mut calls = history.calls().iter().filter(|call| call.operation.product() == Some(product));
     if calls.any(|call| call.has_asynchronous_commit && call.has_effect()) {
         risks.push("the last commits, because they are asynchronous".into());
     }

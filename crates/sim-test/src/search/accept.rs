@@ -69,9 +69,9 @@ fn failures_for<'a>(trial: &'a Finished, input: usize, faults: &[Fault]) -> Vec<
         return history.calls_of(input).rev().filter(|call| failed_at(call) == last).collect();
     }
     // The call has no token, or it was made for another input of the same batch.
-    let written = history.inputs[input].written;
+    let written = history.inputs()[input].written;
     let round = round_at(&trial.rounds, written);
-    let others = history.calls.iter().filter(|call| {
+    let others = history.calls().iter().filter(|call| {
         failed_at(call).is_some_and(|at| at >= written && round_at(&trial.rounds, at) == round)
     });
     Vec::from_iter(others.min_by_key(|call| call.has_tokens()))

@@ -34,7 +34,7 @@ impl Attempt {
     /// Returns whether the first output has records. A later one may be a dead-letter topic.
     fn has_output(&self, test: &Test) -> bool {
         self.run().is_some_and(|Finished { history, .. }| {
-            history.inputs.iter().any(|trace| trace.has_rows())
+            history.inputs().iter().any(|trace| trace.has_rows())
                 || history
                     .logs
                     .iter()
@@ -44,7 +44,7 @@ impl Attempt {
 
     /// Returns the number of inputs in the first pass that have an output.
     fn inputs_with_output(&self) -> usize {
-        let traces = self.run().into_iter().flat_map(|run| &run.history.inputs);
+        let traces = self.run().into_iter().flat_map(|run| run.history.inputs());
         traces.take(self.inputs.count()).filter(|trace| !outputs_of(trace).is_empty()).count()
     }
 
@@ -79,14 +79,14 @@ pub fn shows_state(test: &Test, run: &Finished) -> bool {
 /// Returns whether the application took all inputs without a complaint, and wrote no output.
 fn is_silent(test: &Test, run: &Finished) -> bool {
     let destinations: Vec<Destination> = test.destinations().into_iter().collect();
-    let mut inputs = run.history.inputs.iter();
-    !run.history.inputs.is_empty()
+    let mut inputs = run.history.inputs().iter();
+    !run.history.inputs().is_empty()
         && inputs.all(|trace| {
             (!trace.fetches.is_empty() || trace.is_accepted())
                 && destinations.iter().all(|it| trace.arrivals(it).is_empty())
         })
         && run.observations.exits == 0
-        && run.history.calls.is_empty()
+        && run.history.calls().is_empty()
         && unused_dependency(test, run).is_none()
         && rejections(run) == 0
 }
@@ -117,7 +117,7 @@ impl Search<'_> {
         let test = self.context.test;
         let has_inputs = first
             .run()
-            .is_some_and(|it| !it.history.inputs.is_empty() || !test.preloads.is_empty());
+            .is_some_and(|it| !it.history.inputs().is_empty() || !test.preloads.is_empty());
         let (framing, text) = match first.inputs.guessed_framing() {
             _ if first.has_output(test) || !has_inputs || !self.may_adapt() => {
                 return Ok(vec![first]);

@@ -3,9 +3,10 @@
 use super::adapt::Attempt;
 use super::{Results, Search, SearchError, advice};
 use crate::baseline::Baseline;
+use crate::plan::{Case, Position};
 use crate::process::lock;
 use crate::spec::Test;
-use crate::trial::{Context, End, Finished};
+use crate::trial::{Context, End, Finished, Job};
 
 /// The ID of a round that is not in the plan.
 const UNPLANNED: usize = usize::MAX;
@@ -64,6 +65,10 @@ impl Search<'_> {
                 let count = process.instances.and_then(|count| count.try_into().ok());
                 baseline.instances.insert(process.name.to_string(), count.unwrap_or(1));
             }
+            if let Some(source) = best.results.source.as_mut().filter(|_| !replicated.is_empty()) {
+                source.scope.ignored.fields.extend(baseline.instance_fields());
+                baseline.content.ignored.clone_from(&source.scope.ignored.fields);
+            }
             // If that is wrong, the first trial with all instances shows it.
             baseline.can_coexist |= replicated.len() == test.processes.len();
         }
@@ -111,14 +116,9 @@ impl Search<'_> {
         if !baseline.lacks_competition() {
             return Ok(None);
         }
-        let search = Search { rerun_deadline: Some(self.deadline), ..*self };
-        let mut trial = search
-            .repeat(baseline, &[], 1, "running competing instances and copies without faults")?
-            .pop();
-        for round in trial.iter_mut().flat_map(|trial| &mut trial.rounds) {
-            round.job.id = UNPLANNED;
-        }
-        Ok(trial)
+        let job = Job { id: UNPLANNED, case: Case::new(Vec::new(), Position::Middle, true) };
+        let activity = "running all instances and copies together, without faults";
+        self.run_control(baseline, &[job].into(), activity, self.deadline)
     }
 
     /// Returns whether that trial has ended so that faults can follow, or records why not.

@@ -41,7 +41,7 @@ fn awaited_dependency(history: &History, event: &Event) -> Option<String> {
     // Other workers may begin their calls a moment later.
     let period = event.at + Duration::from_secs(1)..event.at + Limits::LONG_WAIT;
     let mut events = history.events_of(&event.instance, event.at);
-    let mut calls = history.calls.iter().filter(|call| call.by == event.instance);
+    let mut calls = history.calls().iter().filter(|call| call.by == event.instance);
     let has_reacted = calls.any(|call| period.contains(&call.at))
         || events.any(|later| {
             (later.is_stop() && later.at < period.end)

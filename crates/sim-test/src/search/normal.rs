@@ -100,17 +100,18 @@ fn untestable_reason(test: &Test, baseline: &Baseline, run: &Finished) -> Option
 
 /// Returns whether an input has lost a row again, as after a cleanup job.
 fn has_cleaned_up(run: &Finished) -> bool {
-    let first = run.history.inputs.first();
+    let first = run.history.inputs().first();
     first.is_some_and(|trace| trace.rows.keys().any(|table| trace.has_deleted_row(table)))
 }
 
 /// Returns whether a run that has stalled may only have needed a longer wait.
 fn may_be_waiting(run: &Finished) -> bool {
     !run.history.clock.is_simulated()
-        && !run.history.inputs.is_empty()
+        && !run.history.inputs().is_empty()
         && run.history.evaluations.violation.is_none()
         && run.observations.exits == 0
-        && run.history.logged_errors.rejected_inputs < run.history.inputs.len().min(MANY_REJECTIONS)
+        && run.history.logged_errors.rejected_inputs
+            < run.history.inputs().len().min(MANY_REJECTIONS)
 }
 
 /// Attributes a failure to start to the simulated clock, until the real one fails too.

@@ -59,7 +59,7 @@ impl Source for CommandSource<'_> {
         if let Some(Running { group, deadline, inputs }) = &mut self.running {
             let submission = match group.output() {
                 Some((status, _)) if status.success() => {
-                    history.active = cluster.now();
+                    history.observed.active = cluster.now();
                     Submission::Accepted { at: cluster.now(), by: None }
                 }
                 Some((status, _)) => {

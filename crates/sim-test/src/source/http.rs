@@ -16,7 +16,7 @@ use super::{Server, Source};
 use crate::call::{Access, Operation, Protocol};
 use crate::cluster::Cluster;
 use crate::dependency::response_fields;
-use crate::history::{Destination, History, Observation, Submission};
+use crate::history::{Destination, Field, History, Observation, Submission};
 use crate::inputs::{Header, Input, Inputs};
 use crate::instance::Instance;
 use crate::process::ProcessError;
@@ -200,7 +200,9 @@ impl Response {
         } else if self.status >= 300 {
             return Submission::Failed(self.describe());
         }
-        let fields = response_fields(&self.headers, &self.body);
+        let mut fields = response_fields(&self.headers, &self.body);
+        let status = Field::Value { text: self.status.to_string(), is_round_time: false };
+        Arc::make_mut(&mut fields).insert("HTTP status".into(), status);
         history.observe(Observation::Response {
             at,
             route: own_route(),
@@ -320,7 +322,7 @@ impl Source for HttpSource<'_> {
                     Outcome::Responded { at, response } => {
                         let input = queue.inputs.front().and_then(|input| input.number);
                         if response.status < 300 {
-                            history.active = now;
+                            history.observed.active = now;
                         }
                         response.submission(history, input, cluster.time_of(at), to)
                     }

@@ -60,6 +60,6 @@ impl Source for TopicSource {
     fn is_done(&self, cluster: &dyn Cluster, history: &History) -> bool {
         !cluster.is_writing()
             && (history.steps.exist()
-                || history.inputs.last().is_none_or(|it| !it.records.is_empty()))
+                || history.inputs().last().is_none_or(|it| !it.records.is_empty()))
     }
 }

@@ -316,6 +316,7 @@ impl<'a> StepRunner<'a> {
         let result = match ending {
             Ending::NotSent(reason) | Ending::Failed(reason) if may_repeat => {
                 history
+                    .observed
                     .steps
                     .events
                     .push(event(StepResult::Retried, &format!("{reason}, and was repeated")));
@@ -340,7 +341,7 @@ impl<'a> StepRunner<'a> {
             }
             Ending::Completed { submission, document, headers } => {
                 if id.input.is_none() {
-                    history.steps.events.push(event(StepResult::Done, "succeeded"));
+                    history.observed.steps.events.push(event(StepResult::Done, "succeeded"));
                 }
                 let rejection = submission.failure().map(str::to_owned);
                 final_submission = submission;
@@ -362,7 +363,7 @@ impl<'a> StepRunner<'a> {
         if let Some(input) = id.input {
             history.observe(Observation::Submission { input, submission: final_submission });
         }
-        history.active = context.cluster.now();
+        history.observed.active = context.cluster.now();
         self.finished.push(StepDone { entity: id.entity, result });
     }
 

@@ -64,7 +64,7 @@ pub fn run_without_faults(
         }
         let Some(wrong) = WrongServer::of(context.test, &run) else { return Ok(run) };
         wrong_servers.push(wrong);
-        if !best.history.inputs.iter().any(Trace::is_accepted) {
+        if !best.history.inputs().iter().any(Trace::is_accepted) {
             best = run;
         }
     }

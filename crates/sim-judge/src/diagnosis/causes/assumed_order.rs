@@ -25,13 +25,13 @@ pub const DEFINITION: Definition = Definition {
 /// Finds an input that has overtaken an earlier one, if nothing but a lag has disturbed them.
 pub fn of_lag(entity: &Entity<'_>) -> Option<Explanation> {
     let history = entity.history;
-    let events = history.events_of_round_at(history.inputs[*entity.inputs.first()?].written);
+    let events = history.events_of_round_at(history.inputs()[*entity.inputs.first()?].written);
     let faults = Vec::from_iter(events.filter_map(|event| event.disruption()));
     let [lag] = faults[..] else { return None };
     if lag.action != Action::Lag || entity.inputs.iter().any(|input| history.is_disturbed(*input)) {
         return None;
     }
-    let is_late = |input: &usize| history.inputs[*input].partition.lags_in(lag);
+    let is_late = |input: &usize| history.inputs()[*input].partition.lags_in(lag);
     entity.inputs.iter().filter(|input| is_late(input)).find_map(|&late| {
         let arrival = first_fetch(history, late)?;
         let mut others = entity
@@ -46,7 +46,7 @@ pub fn of_lag(entity: &Entity<'_>) -> Option<Explanation> {
             "{} had not yet got input {} from {}",
             fetch.by,
             token(late),
-            history.inputs[late].partition
+            history.inputs()[late].partition
         );
         Some(Explanation::new(Cause::AssumedOrder, &fetch.by).with_fact(fetch.at, text))
     })
@@ -62,7 +62,7 @@ pub fn of_early_call(call: &Call) -> Option<Explanation> {
 
 /// Returns the first delivery of an input from its topic.
 fn first_fetch(history: &History, input: usize) -> Option<&Fetch> {
-    let trace = &history.inputs[input];
+    let trace = &history.inputs()[input];
     trace.fetches.iter().find(|fetch| fetch.topic == trace.partition.topic)
 }
 
@@ -83,7 +83,7 @@ mod tests {
 
     fn fetched_in_order(inputs: [usize; 2]) -> Diagnosis {
         let mut app = Builder::new();
-        app.inputs(2).history.inputs[1].partition.index = 1;
+        app.inputs(2).history.inputs_mut()[1].partition.index = 1;
         let lag = Fault {
             topic: Some(ORDERS.into()),
             partition: Some(0),

@@ -31,7 +31,7 @@ mod tests {
     pub const EXAMPLES: &[Example] = &[lost(BatchNotRetried, copier, |app| {
         from_sequence(app, 0).fetch(0..4).send(0..2, Rejected(NotEnoughReplicas));
         app.send(2..4, Written);
-        app.history.batches[1].at = app.history.batches[0].at;
+        app.history.observed.batches[1].at = app.history.batches[0].at;
         app.commit(4)
     })];
 }

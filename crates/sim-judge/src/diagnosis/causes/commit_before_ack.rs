@@ -66,7 +66,7 @@ fn may_commit_on_timer(evidence: &Evidence<'_>, input: usize) -> bool {
     let history = evidence.history;
     let sent = history.batches_of(input).next_back();
     let commit =
-        history.inputs[input].records.first().and_then(|record| history.commit_past(record));
+        history.inputs()[input].records.first().and_then(|record| history.commit_past(record));
     sent.zip(commit).is_some_and(|(sent, commit)| commit.at > sent.at + Duration::from_millis(100))
 }
 

@@ -82,11 +82,11 @@ pub fn of_marker_offset(evidence: &Evidence<'_>, loss: &Loss<'_>) -> Option<Expl
     let has_transactions = evidence.actions().any(|action| {
         matches!(action, Action::CommittedTransactions | Action::AbortedTransactions)
     });
-    let mut records = history.inputs.iter().flat_map(|trace| &trace.records);
+    let mut records = history.inputs().iter().flat_map(|trace| &trace.records);
     let is_marker = has_transactions
         && !records.any(|record| record.partition == *of && record.offset == marker);
     let mut delivered =
-        evidence.delivered_after(loss).flat_map(|later| &history.inputs[later].records);
+        evidence.delivered_after(loss).flat_map(|later| &history.inputs()[later].records);
     let passes_delivered = delivered.any(|record| loss.commit.passes(record));
     let text = format!("offset {marker} of {of} is a transaction marker");
     let detail = Detail::fix(MARKER_OFFSET, Culprit::ApplicationOrClient);
@@ -112,7 +112,7 @@ fn is_unprocessed(evidence: &Evidence<'_>, input: usize, step: &Step<'_>, commit
 /// each after the response to the one before. They cannot all have been in the producer's buffer.
 fn produces_after_commit(history: &History, step: &Step<'_>) -> bool {
     let mut sizes = vec![0_usize; history.batches.len()];
-    for index in history.inputs.iter().flat_map(|trace| &trace.batches) {
+    for index in history.inputs().iter().flat_map(|trace| &trace.batches) {
         sizes[*index] += 1;
     }
     // A larger batch may have reached the producer's size limit.
@@ -123,7 +123,7 @@ fn produces_after_commit(history: &History, step: &Step<'_>) -> bool {
     }
     let mut sequences: BTreeMap<(Instant, &Partition), Vec<&Batch>> = BTreeMap::new();
     for ((partition, offset), input) in positions(history, step) {
-        let mut indexes = history.inputs[input].batches.iter().copied();
+        let mut indexes = history.inputs()[input].batches.iter().copied();
         let first =
             indexes.find(|index| step.output_topic() == Some(&history.batches[*index].to.topic));
         let Some(index) = first.filter(|index| sizes[*index] <= max_size) else { continue };

@@ -18,7 +18,7 @@ pub const DEFINITION: Definition = Definition {
 
 pub fn find(evidence: &Evidence<'_>, loss: &Loss<'_>) -> Option<Explanation> {
     let Commit { by, of, at, .. } = loss.commit;
-    let offset = evidence.history.inputs[loss.input].records.first()?.offset;
+    let offset = evidence.history.inputs()[loss.input].records.first()?.offset;
     let earlier = evidence.history.bad_records().filter(|bad| bad.at <= *at);
     let bad = earlier.min_by_key(|bad| (bad.partition != *of, bad.offset.abs_diff(offset)))?;
     let first = evidence.history.bad_records().next()?.at;

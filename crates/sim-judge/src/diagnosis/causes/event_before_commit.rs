@@ -32,7 +32,7 @@ pub fn of_loss(history: &History, &input: &usize) -> Option<Explanation> {
 
 /// Finds a handler of an event that has not found the row of which the event tells.
 pub fn of_entity(entity: &Entity<'_>) -> Option<Explanation> {
-    let fetches = entity.inputs.iter().flat_map(|input| &entity.history.inputs[*input].fetches);
+    let fetches = entity.inputs.iter().flat_map(|input| &entity.history.inputs()[*input].fetches);
     let write = announced_writes(entity).find(|write| {
         let lookups = entity.calls.iter().filter(|call| {
             call.transaction != write.transaction
@@ -82,6 +82,7 @@ mod tests {
         app.fetch(0..4).call("UPDATE orders", 0..4, committed_late);
         app.send_to("placed", 0..4, Discarded)
             .history
+            .observed
             .logged
             .insert(0, [(0, Logged::Readable)].into());
         app.fetch_from("placed", 0..4).call("SELECT orders", 0..4, ignored).commit(4)

@@ -18,7 +18,7 @@ pub const DEFINITION: Definition = Definition {
 
 pub fn find(history: &History, order: &Reordering<'_>) -> Option<Explanation> {
     let Reordering { input, first, late, early, .. } = *order;
-    let is_redelivered = history.inputs[input]
+    let is_redelivered = history.inputs()[input]
         .fetches
         .iter()
         .any(|fetch| first.at < fetch.at && fetch.at <= late.at);

@@ -31,7 +31,7 @@ pub fn find(evidence: &Evidence<'_>, loss: &Loss<'_>) -> Option<Explanation> {
     let text =
         format!("{by} wrote the output for the later input {} of that partition", token(next));
     let sent = history.batches_of(next).next().map(|batch| batch.at);
-    let at = sent.or(history.inputs[next].row_times().min())?;
+    let at = sent.or(history.inputs()[next].row_times().min())?;
     Some(Explanation::new(Cause::FetchedAndDropped, by).with_fact(at, text))
 }
 

@@ -77,7 +77,7 @@ fn last_step(evidence: &Evidence<'_>, hang: &Hang, instance: &Instance) -> Optio
 
 fn has_ended_with_failed_send(evidence: &Evidence<'_>, hang: &Hang, instance: &Instance) -> bool {
     let batches = &evidence.history.batches;
-    let calls = &evidence.history.calls;
+    let calls = evidence.history.calls();
     let last = batches.iter().rfind(|batch| batch.by == *instance && batch.at <= hang.at);
     last.and_then(Batch::failure).is_some_and(|failure| {
         let later = failure.at..hang.at;
@@ -102,7 +102,7 @@ fn quiet_topic(evidence: &Evidence<'_>, hang: &Hang, client: &Client) -> Option<
         let mut batches = history.batches.iter().chain(&evidence.baseline.history.batches);
         let is_output = batches.any(|batch| batch.to.topic == **topic);
         let has_new_input = history
-            .inputs
+            .inputs()
             .iter()
             .any(|trace| trace.partition.topic == **topic && trace.written >= hang.since);
         is_other_input && !is_output && !has_new_input
@@ -113,7 +113,7 @@ fn quiet_topic(evidence: &Evidence<'_>, hang: &Hang, client: &Client) -> Option<
 /// Returns whether no input arrived during the wait, and an instance had read past the marker
 /// after the last one.
 fn is_idle_after_marker(evidence: &Evidence<'_>, hang: &Hang, instance: &Instance) -> bool {
-    let last = (evidence.history.inputs.iter())
+    let last = (evidence.history.inputs().iter())
         .rfind(|trace| trace.written < hang.at && trace.partition == hang.partition)
         .and_then(|trace| trace.records.first());
     let position =

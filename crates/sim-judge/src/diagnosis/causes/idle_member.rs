@@ -52,9 +52,9 @@ mod tests {
 
     fn unread_partition(members: &[&str]) -> Diagnosis {
         let mut app = Builder::new();
-        app.inputs(4).history.subscriptions.insert(ORDERS.into());
-        app.history.inputs[0].partition.index = 1;
-        app.history.inputs[0].records[0].partition.index = 1;
+        app.inputs(4).history.observed.subscriptions.insert(ORDERS.into());
+        app.history.inputs_mut()[0].partition.index = 1;
+        app.history.inputs_mut()[0].records[0].partition.index = 1;
         let end = app.handle(1..4).history.active;
         let members = members.iter().map(|member| ((*member).into(), Instant::ZERO..end));
         app.client().members.insert("billing".into(), members.collect());

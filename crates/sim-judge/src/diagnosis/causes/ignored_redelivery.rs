@@ -25,10 +25,10 @@ pub fn find(evidence: &Evidence<'_>, loss: &Loss<'_>) -> Option<Explanation> {
     let by = &loss.commit.by;
     let fetched = loss.untried_since().filter(|_| loss.fetches.len() > 1)?;
     let are_all_redelivered = evidence.judgment.of(Kind::Lost).all(|problem| {
-        let fetches = history.inputs[problem.input].fetches.iter();
+        let fetches = history.inputs()[problem.input].fetches.iter();
         fetches.filter(|fetch| fetch.topic == loss.commit.of.topic).count() > 1
     });
-    let handles_others = history.inputs.iter().skip(loss.input + 1).any(|trace| {
+    let handles_others = history.inputs().iter().skip(loss.input + 1).any(|trace| {
         let is_new =
             trace.fetches.first().is_some_and(|first| first.by == *by && first.at >= fetched);
         is_new && (trace.records.len() > 1 || trace.has_rows())
@@ -47,7 +47,7 @@ fn shows_duplicate_filter(evidence: &Evidence<'_>, loss: &Loss<'_>, fetched: Ins
     let missing = missing(evidence.baseline, history, loss.input);
     let mut has_skipped_known =
         !loss.attempts.is_empty() || history.calls_of(loss.input).any(|call| call.at < fetched);
-    for (input, trace) in history.inputs.iter().enumerate() {
+    for (input, trace) in history.inputs().iter().enumerate() {
         let mut refetches = trace.fetches.iter().filter(|fetch| fetch.topic == of.topic).skip(1);
         if !refetches.any(|fetch| fetch.by == *by && fetch.at >= fetched) {
             continue;

@@ -26,7 +26,7 @@ pub fn find(evidence: &Evidence<'_>, problem: &Problem) -> Option<Explanation> {
     if !evidence.is_orderly() || history.is_disturbed(input) {
         return None;
     }
-    let by = &history.inputs[input].fetches.first()?.by;
+    let by = &history.inputs()[input].fetches.first()?.by;
     let text = format!(
         "{} got a copy of input {} at offset {}",
         copy.partition,

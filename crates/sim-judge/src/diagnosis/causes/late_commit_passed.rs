@@ -29,7 +29,7 @@ pub fn of_loss(history: &History, &input: &usize) -> Option<Explanation> {
     }
     let is_insert = |call: &&Call| call.operation.access == Access::Insert && call.has_effect();
     history.calls_of(input).filter(is_insert).find_map(|insert| {
-        let mut polls = history.calls.iter().filter(|poll| {
+        let mut polls = history.calls().iter().filter(|poll| {
             let is_poll = poll.is_read() && poll.replication.is_none() && poll.inputs.is_empty();
             is_poll && poll.operation.has_same_object(&insert.operation)
         });

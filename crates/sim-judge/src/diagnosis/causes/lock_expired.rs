@@ -82,7 +82,7 @@ fn unprotected_send(
             Work { by: &batch.by, time: batch.at..batch.at, inputs: &[input], transaction: None };
         let Takeover { claim, next } = takeover(history, locks, &work)?;
         // The new owner of a partition repeats the record, however long the lock lasts.
-        let mut fetches = history.inputs[input].fetches.iter();
+        let mut fetches = history.inputs()[input].fetches.iter();
         let is_redelivery = fetches.any(|fetch| fetch.by == next.by && fetch.at <= next.at);
         expired(Cause::LockExpired, "lock", claim).filter(|_| !is_redelivery)
     })
@@ -104,7 +104,7 @@ struct Takeover<'a> {
 }
 
 fn takeover<'a>(history: &'a History, locks: &Locks<'_>, work: &Work<'_>) -> Option<Takeover<'a>> {
-    let mut uses = (history.calls.iter())
+    let mut uses = (history.calls().iter())
         .filter(|call| call.has_effect() && Some(call.transaction) != work.transaction)
         // The claim of an input may become its marker, and is then never deleted.
         .filter(|call| locks.is_used_by(call) || (call.is_conditional && call.has_tokens()));

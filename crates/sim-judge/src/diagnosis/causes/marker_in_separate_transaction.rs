@@ -52,7 +52,7 @@ pub fn after_work(evidence: &Evidence<'_>, repeated: &RepeatedCall<'_>) -> Optio
     let mut between = evidence
         .baseline
         .history
-        .calls
+        .calls()
         .iter()
         .filter(|call| (check.at..marker.at).contains(&call.at));
     let has_separate_work = between.any(|call| {

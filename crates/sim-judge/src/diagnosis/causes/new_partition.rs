@@ -25,7 +25,7 @@ pub fn find(
     let is_only_added = hang
         .inputs
         .iter()
-        .all(|input| history.added_partitions.contains_key(&history.inputs[*input].partition));
+        .all(|input| history.added_partitions.contains_key(&history.inputs()[*input].partition));
     let is_unread =
         hang.clients.values().all(|client| !client.positions.contains_key(&hang.partition));
     (is_only_added && is_unread)
@@ -41,7 +41,7 @@ mod tests {
     pub const EXAMPLES: &[Example] = &[stuck(NewPartitionUnread, copier, |app| {
         let partition = app.input_partition();
         let at = app.history.active;
-        app.history.added_partitions.insert(partition, at);
+        app.history.observed.added_partitions.insert(partition, at);
         app.hang()
     })];
 }

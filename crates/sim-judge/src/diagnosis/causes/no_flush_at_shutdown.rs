@@ -37,12 +37,12 @@ pub fn while_retrying(evidence: &Evidence<'_>, batch: &Batch) -> Option<Explanat
 pub fn of_unsent(evidence: &Evidence<'_>, uncommitted: &Uncommitted<'_>) -> Option<Explanation> {
     let history = evidence.history;
     let step = uncommitted.step.filter(|_| uncommitted.by.is_none())?;
-    let written = history.inputs[uncommitted.input].written;
+    let written = history.inputs()[uncommitted.input].written;
     let mut stops = history.events.iter().filter(|event| event.is_stop());
     let stop =
         stops.find(|event| event.at >= written && event.instance.process() == step.process)?;
     let mut later =
-        (uncommitted.input..history.inputs.len()).flat_map(|later| history.batches_of(later));
+        (uncommitted.input..history.inputs().len()).flat_map(|later| history.batches_of(later));
     let is_relay = step.output_topic().is_some() && step.origin == InputOrigin::Other;
     let precedes_stop = written <= evidence.terminated(&stop.instance)?
         && evidence.judgment.of(Kind::Lost).all(|loss| loss.at <= stop.at);

@@ -44,8 +44,8 @@ pub fn of_sink(deliveries: &[&Fetch]) -> Option<Explanation> {
 
 /// Explains too many writes without a token by any retry or redelivery.
 pub fn of_any_input(history: &History) -> Option<Explanation> {
-    let retried = history.calls.iter().find(|call| call.has_effect() && call.failure.is_some());
-    let refetch = history.inputs.iter().find_map(|trace| trace.fetches.get(1));
+    let retried = history.calls().iter().find(|call| call.has_effect() && call.failure.is_some());
+    let refetch = history.inputs().iter().find_map(|trace| trace.fetches.get(1));
     let by = retried.map(|call| &call.by).or(refetch.map(|fetch| &fetch.by))?;
     Some(Explanation::new(Cause::NonIdempotentWrite, by))
 }
@@ -65,7 +65,7 @@ fn refine_fix(context: &FixContext<'_>, fix: &mut String) {
     {
         *fix = SEVERAL_RECORDS.into();
     }
-    let mut failures = evidence.history.calls.iter().flat_map(|call| &call.failure);
+    let mut failures = evidence.history.calls().iter().flat_map(|call| &call.failure);
     if failures.any(|failure| failure.error.kind() == Some(ErrorKind::UnknownCommit)) {
         *fix += "; a write whose result is unknown may have taken effect";
     } else if evidence.faults(None).any(|(_, fault)| fault.is_long()) {

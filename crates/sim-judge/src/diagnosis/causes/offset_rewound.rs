@@ -26,7 +26,7 @@ pub fn find(evidence: &Evidence<'_>, rewind: &Rewind<'_>) -> Option<Explanation>
 
 /// Returns whether a commit is low only because its instance has read old records again.
 fn follows_rewind(evidence: &Evidence<'_>, commit: &Commit, since: Instant) -> bool {
-    evidence.history.inputs.iter().any(|trace| {
+    evidence.history.inputs().iter().any(|trace| {
         trace.records.iter().any(|record| commit.passes(record))
             && trace.fetches.iter().any(|fetch| {
                 let is_own = fetch.by == commit.by && fetch.topic == commit.of.topic;

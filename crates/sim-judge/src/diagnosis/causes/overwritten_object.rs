@@ -30,7 +30,7 @@ pub fn find(evidence: &Evidence<'_>, missing: &MissingOutput<'_>) -> Option<Expl
     };
     let own = evidence.history.calls_of(input).rfind(is_put)?;
     // The first value of a request is the key of its object.
-    let later = evidence.history.calls.iter().filter(is_put).find(|call| {
+    let later = evidence.history.calls().iter().filter(is_put).find(|call| {
         call.committed >= own.committed
             && call.keys.first() == own.keys.first()
             && !call.inputs.contains(&input)
@@ -59,7 +59,7 @@ mod tests {
     const PUT: &str = "INSERT s3:archive";
 
     fn put_all(app: &mut Builder, with_key: fn(&mut Call)) -> &mut Builder {
-        app.fetch(0..4).call(PUT, 0..4, with_key).history.inputs[0].rows.clear();
+        app.fetch(0..4).call(PUT, 0..4, with_key).history.inputs_mut()[0].rows.clear();
         app.commit(4)
     }
 }

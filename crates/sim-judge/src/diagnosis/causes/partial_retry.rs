@@ -22,7 +22,7 @@ pub fn of_loss(evidence: &Evidence<'_>, calls: &LostCalls<'_>) -> Option<Explana
 
 /// Explains a write that was rolled back because of a later one, which alone was repeated.
 pub fn of_write(evidence: &Evidence<'_>, write: &Call) -> Option<Explanation> {
-    let calls = &evidence.history.calls;
+    let calls = evidence.history.calls();
     write.failure.as_ref().filter(|_| write.is_in_transaction && write.committed.is_none())?;
     let last = calls.iter().rfind(|call| call.transaction == write.transaction)?;
     let next = calls

@@ -23,7 +23,7 @@ pub fn find(history: &History, failure: &Failure<'_>) -> Option<Explanation> {
     let Failure { rows, entity, .. } = failure;
     let wrong = rows.at..=rows.repaired_at?;
     let has_new_step =
-        entity.inputs.iter().any(|input| wrong.contains(&history.inputs[*input].written));
+        entity.inputs.iter().any(|input| wrong.contains(&history.inputs()[*input].written));
     if has_new_step {
         return None;
     }

@@ -34,8 +34,8 @@ fn unclaimed_read<'a>(
 ) -> Option<&'a Call> {
     let history = evidence.history;
     let read = history.calls_of(input).rfind(|call| call.has_polled(input))?;
-    let mut later = history.calls.iter().filter(|call| call.by == read.by && call.at > read.at);
-    let mut normal = evidence.baseline.history.calls.iter();
+    let mut later = history.calls().iter().filter(|call| call.by == read.by && call.at > read.at);
+    let mut normal = evidence.baseline.history.calls().iter();
     // Without any XACK, the reader may use NOACK, which leaves nothing pending.
     let needs_acknowledgment =
         &*read.operation.verb == "XREADGROUP" && normal.any(is_stream_acknowledgment);

@@ -27,7 +27,7 @@ pub fn find(
     let history = evidence.history;
     let commits = CommitIndex::new(history.commits.iter().filter(|commit| commit.at <= hang.at));
     let bad = history.bad_records().find(|bad| {
-        let next = history.inputs.iter().position(|trace| {
+        let next = history.inputs().iter().position(|trace| {
             trace.partition == bad.partition
                 && trace.records.first().is_some_and(|record| record.offset > bad.offset)
         });

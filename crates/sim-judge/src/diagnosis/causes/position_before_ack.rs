@@ -63,7 +63,7 @@ mod tests {
             app.fetch(0..2).fault(Kill).start("app#2").fetch(2..4).send(2..4, Written).restart()
         }),
         lost(Unknown, producer, |app| {
-            let partition = app.history.inputs[0].partition.clone();
+            let partition = app.history.inputs()[0].partition.clone();
             let at = app.fetch(0..4).fault(Kill).start("app#2").history.active;
             app.request(Api::JoinGroup, None).request(Api::OffsetFetch, None);
             app.client().starts.insert(partition, Start { at, offset: 4, is_at_end: false });

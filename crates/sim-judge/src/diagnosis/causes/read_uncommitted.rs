@@ -17,7 +17,7 @@ pub const DEFINITION: Definition = Definition {
 
 pub fn of_input(evidence: &Evidence<'_>, problem: &Problem) -> Option<Explanation> {
     let input = Some(problem.input).filter(|input| evidence.history.is_aborted(*input))?;
-    let Fetch { by, at, .. } = evidence.history.inputs[input].fetches.first()?;
+    let Fetch { by, at, .. } = evidence.history.inputs()[input].fetches.first()?;
     let reads_committed =
         evidence.history.clients.get(by).is_some_and(|client| client.reads_committed);
     let text = format!("{by} fetches with isolation.level=read_uncommitted");

@@ -35,7 +35,7 @@ pub fn without_commit(
 
 /// Returns whether the application had an input during an outage of the schema registry.
 fn during_registry_outage(evidence: &Evidence<'_>, input: usize) -> bool {
-    let trace = &evidence.history.inputs[input];
+    let trace = &evidence.history.inputs()[input];
     let received = trace.fetches.last().map_or(trace.written, |fetch| fetch.at);
     let mut faults = evidence.faults(None).peekable();
     faults.peek().is_some()

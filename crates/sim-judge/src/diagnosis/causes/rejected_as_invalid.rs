@@ -18,7 +18,7 @@ pub const DEFINITION: Definition = Definition {
 pub fn find(evidence: &Evidence<'_>, missing: &MissingOutput<'_>) -> Option<Explanation> {
     let by = wrongly_rejected_by(evidence.baseline, evidence.history, missing.input)?;
     // With a part of its outputs, another status would not be enough.
-    (!evidence.history.inputs[missing.input].has_outputs())
+    (!evidence.history.inputs()[missing.input].has_outputs())
         .then(|| Explanation::new(Cause::RejectedAsInvalid, by))
 }
 

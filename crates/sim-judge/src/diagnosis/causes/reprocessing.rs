@@ -44,7 +44,7 @@ pub fn of_alternatives(evidence: &Evidence<'_>, &input: &usize) -> Option<Explan
     let fetch = repeated_fetch(evidence, input)?;
     let [one, other] =
         both_alternatives(evidence.baseline, evidence.history, input)?.map(|destination| {
-            let arrivals = evidence.history.inputs[input].arrivals(&destination);
+            let arrivals = evidence.history.inputs()[input].arrivals(&destination);
             let calls = evidence.history.calls_of(input).filter(|call| {
                 call.has_effect() && destination.table() == Some(&call.operation.object)
             });
@@ -55,7 +55,7 @@ pub fn of_alternatives(evidence: &Evidence<'_>, &input: &usize) -> Option<Explan
 
 /// Returns the fetch in which an input came again from the same topic.
 fn repeated_fetch<'a>(evidence: &Evidence<'a>, input: usize) -> Option<&'a Fetch> {
-    let fetches = &evidence.history.inputs[input].fetches;
+    let fetches = &evidence.history.inputs()[input].fetches;
     fetches.iter().rfind(|later| {
         fetches.iter().any(|first| first.topic == later.topic && first.at < later.at)
     })

@@ -46,7 +46,7 @@ mod tests {
         }),
         duplicated(Resend, copier, |app| {
             let now = app.fetch(0..4).send(0..4, Written).wait(2_000).history.active;
-            app.history.batches[0].response.iter_mut().for_each(|reply| reply.at = now);
+            app.history.observed.batches[0].response.iter_mut().for_each(|reply| reply.at = now);
             app.send(0..4, Written)
         }),
         duplicated(Unknown, copier, |app| app.fetch(0..4).send(0..4, Written).send(0..4, Written)),

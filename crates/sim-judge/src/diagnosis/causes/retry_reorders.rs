@@ -32,7 +32,7 @@ pub fn of_row(evidence: &Evidence<'_>, stale: &StaleWrite<'_>) -> Option<Explana
 
 /// Returns whether the application has read an input back from a topic for retries.
 fn was_retried_later(evidence: &Evidence<'_>, input: usize) -> bool {
-    let fetches = &evidence.history.inputs[input].fetches;
+    let fetches = &evidence.history.inputs()[input].fetches;
     diversions(evidence.baseline, evidence.history, input)
         .any(|record| fetches.iter().any(|fetch| fetch.topic == record.partition.topic))
 }

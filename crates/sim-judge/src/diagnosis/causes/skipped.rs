@@ -46,7 +46,7 @@ pub fn of_jump(evidence: &Evidence<'_>, loss: &Loss<'_>) -> Option<Explanation> 
 fn explain_skip(evidence: &Evidence<'_>, loss: &Loss<'_>, skipped: &Record) -> Explanation {
     let Commit { by, of, .. } = loss.commit;
     let explanation = Explanation::new(Cause::Skipped, by);
-    for trace in &evidence.history.inputs[loss.input..] {
+    for trace in &evidence.history.inputs()[loss.input..] {
         let mut records = trace.records.iter().filter(|record| record.partition == *of);
         let mut fetches = trace.fetches.iter().filter(|fetch| fetch.topic == of.topic);
         if let Some(record) = records.find(|record| record.offset > skipped.offset)

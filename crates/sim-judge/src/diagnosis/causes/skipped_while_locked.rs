@@ -45,7 +45,7 @@ mod tests {
 
     pub const EXAMPLES: &[Example] = &[lost(SkippedWhileLocked, locker, |app| {
         app.fetch(0..4).call(LOCK, 0..4, claim).kill().call(LOCK, 0..4, ignored).commit(4);
-        app.history.inputs.iter_mut().for_each(|trace| trace.rows.clear());
+        app.history.inputs_mut().iter_mut().for_each(|trace| trace.rows.clear());
         app
     })];
 }

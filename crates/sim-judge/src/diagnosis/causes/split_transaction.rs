@@ -25,7 +25,8 @@ pub const DEFINITION: Definition = Definition {
 pub fn find(history: &History, calls: &LostCalls<'_>) -> Option<Explanation> {
     let LostCalls { input, destination, .. } = calls;
     let first = calls.calls.first().filter(|_| calls.is_failed_request)?;
-    let has_only_rows = destination.table().is_some() && history.inputs[*input].records.is_empty();
+    let has_only_rows =
+        destination.table().is_some() && history.inputs()[*input].records.is_empty();
     let is_one_store =
         calls.calls.iter().all(|call| call.operation.dependency == destination.location());
     (has_only_rows && is_one_store).then(|| Explanation::at_call(Cause::SplitTransaction, first))

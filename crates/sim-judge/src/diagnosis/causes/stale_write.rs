@@ -44,7 +44,9 @@ mod tests {
                 .active;
             let rows = vec![crate::history::Row { inputs: vec![input], ..Default::default() }];
             app.history.set_rows(&Destination::Table("latest".into()), [input].into_iter(), at);
-            app.history.tables.insert("latest".into(), Table { rows, ..Table::default() }.into());
+            app.history
+                .tables_mut()
+                .insert("latest".into(), Table { rows, ..Table::default() }.into());
         }
         app
     }

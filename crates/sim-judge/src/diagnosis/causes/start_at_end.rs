@@ -29,7 +29,7 @@ mod tests {
     use crate::history::Start;
 
     pub const EXAMPLES: &[Example] = &[lost(StartAtEnd, producer, |app| {
-        let partition = app.history.inputs[0].partition.clone();
+        let partition = app.history.inputs()[0].partition.clone();
         let at = app.history.active;
         app.client().starts.insert(partition, Start { at, offset: 2, is_at_end: true });
         app.fetch(2..4).send(2..4, Written).restart()

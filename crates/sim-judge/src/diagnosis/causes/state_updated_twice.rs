@@ -18,7 +18,7 @@ pub const DEFINITION: Definition = Definition {
 };
 
 pub fn find(history: &History, change: &Change) -> Option<Explanation> {
-    let refetch = history.inputs.iter().find_map(|trace| deliveries(trace).nth(1))?;
+    let refetch = history.inputs().iter().find_map(|trace| deliveries(trace).nth(1))?;
     (refetch.at <= change.at).then(|| Explanation::new(Cause::StateUpdatedTwice, &refetch.by))
 }
 

@@ -32,9 +32,9 @@ pub fn find(
     let Blocked { hang, record, .. } = *blocked;
     let instance = &general.instance;
     let partition = &record.partition;
-    let inputs = (0..evidence.history.inputs.len())
+    let inputs = (0..evidence.history.inputs().len())
         .filter(|input| !evidence.history.is_aborted(*input))
-        .flat_map(|input| &evidence.history.inputs[input].records);
+        .flat_map(|input| &evidence.history.inputs()[input].records);
     let copies = evidence.history.extra_records.iter().filter(|extra| {
         extra.partition == *partition && !matches!(extra.kind, ExtraKind::Aborted(_))
     });
@@ -88,7 +88,7 @@ fn count_rewinds(
     waiting: &Record,
     instance: &Instance,
 ) -> usize {
-    let previous = evidence.history.inputs.iter().rfind(|trace| {
+    let previous = evidence.history.inputs().iter().rfind(|trace| {
         trace.partition == waiting.partition
             && trace.records.first().is_some_and(|record| record.offset < waiting.offset)
     });

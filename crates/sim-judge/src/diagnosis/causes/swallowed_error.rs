@@ -72,7 +72,7 @@ fn closed_while_idle(evidence: &Evidence<'_>, input: usize, commit: &Commit) -> 
     history.events_of(&commit.by, last_fault).find_map(|event| {
         let EventKind::IdleClosed(name) = &event.kind else { return None };
         let is_to_it = |call: &Call| call.operation.dependency == *name;
-        let is_explained = event.at <= history.inputs[input].written
+        let is_explained = event.at <= history.inputs()[input].written
             && evidence.baseline_calls(input).next().is_some_and(is_to_it)
             && !history.calls_of(input).any(is_to_it);
         is_explained.then(|| name.clone())

@@ -25,8 +25,8 @@ pub fn of_loss(evidence: &Evidence<'_>, loss: &Loss<'_>) -> Option<Explanation> 
 }
 
 pub fn of_change(evidence: &Evidence<'_>, change: &Change) -> Option<Explanation> {
-    let fetch =
-        deliveries(&evidence.history.inputs[change.input?]).rfind(|fetch| fetch.at <= change.at)?;
+    let fetch = deliveries(&evidence.history.inputs()[change.input?])
+        .rfind(|fetch| fetch.at <= change.at)?;
     evidence.unread_table(fetch).map(|_| Explanation::new(Cause::TableNotLoaded, &fetch.by))
 }
 

@@ -46,7 +46,7 @@ mod tests {
         UnacknowledgedWrite,
         || caller_with(PAY, |call| call.is_unacknowledged = true),
         |app| {
-            let call = Some(CallPoint::of(&app.fetch(0..4).ok(PAY, 0..1).history.calls[0]));
+            let call = Some(CallPoint::of(&app.fetch(0..4).ok(PAY, 0..1).history.calls()[0]));
             let fault = Fault::new(Action::Disconnect, "app", When::Before, Target::Command);
             app.event(EventKind::Fault(Fault { call, ..fault })).commit(4)
         },

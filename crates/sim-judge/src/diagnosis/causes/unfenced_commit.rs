@@ -33,7 +33,7 @@ pub fn find(evidence: &Evidence<'_>, copies: &Copies<'_>) -> Option<Explanation>
 fn is_unfenced(evidence: &Evidence<'_>, input: usize, batch: &Batch) -> bool {
     let Some(end) = evidence.history.end_of(batch) else { return false };
     let Some(commit) = evidence.commit_in_transaction(input, batch, end.at) else { return false };
-    let has_other_reader = evidence.history.inputs[input].fetches.iter().any(|fetch| {
+    let has_other_reader = evidence.history.inputs()[input].fetches.iter().any(|fetch| {
         fetch.by != batch.by && fetch.by.process() == batch.by.process() && fetch.at <= end.at
     });
     !commit.has_generation && (has_other_reader || has_other_owner(evidence, batch, end.at))

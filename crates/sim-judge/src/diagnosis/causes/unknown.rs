@@ -42,7 +42,7 @@ pub fn may_be_other_outcome(evidence: &Evidence<'_>, &input: &usize) -> bool {
 
 /// A row that was in the sink and vanished was not lost on its way there.
 pub fn has_vanished(history: &History, missing: &MissingOutput<'_>) -> bool {
-    missing.step.is_none() && history.inputs[missing.input].has_deleted_row(&missing.output)
+    missing.step.is_none() && history.inputs()[missing.input].has_deleted_row(&missing.output)
 }
 
 /// The same goes for a committed row that no read has seen.
@@ -50,7 +50,7 @@ pub fn is_committed_row(history: &History, missing: &MissingOutput<'_>) -> bool 
     let MissingOutput { input, output, step } = missing;
     let is_written =
         history.calls_of(*input).any(|call| call.has_effect() && output.is_written_by(call));
-    step.is_none() && is_written && history.inputs[*input].arrivals(output).is_empty()
+    step.is_none() && is_written && history.inputs()[*input].arrivals(output).is_empty()
 }
 
 /// An unconfirmed change does not show whether the slot or the relay has skipped it.
@@ -73,7 +73,7 @@ pub fn of_claimed_row(
 /// end, a reset and a stored position look the same.
 pub fn of_possible_reset(history: &History, reader: &NextReader<'_>) -> Option<Explanation> {
     let NextReader { by, start, partition } = *reader;
-    let written = history.inputs.iter().filter(|trace| trace.written <= start.at);
+    let written = history.inputs().iter().filter(|trace| trace.written <= start.at);
     let is_end = written
         .flat_map(|trace| &trace.records)
         .all(|other| other.partition != *partition || other.offset < start.offset);
@@ -99,11 +99,11 @@ pub fn had_time_to_send(evidence: &Evidence<'_>, uncommitted: &Uncommitted<'_>) 
 /// itself was then no longer in its queue.
 fn has_sent_repetition(evidence: &Evidence<'_>, input: usize, instance: &Instance) -> bool {
     let history = evidence.history;
-    let repetitions = (input..history.inputs.len()).step_by(evidence.baseline.count()).skip(1);
+    let repetitions = (input..history.inputs().len()).step_by(evidence.baseline.count()).skip(1);
     let mut delivered = repetitions
         .filter(|later| evidence.judgment.results.get(*later) == Some(&Delivery::Delivered));
     delivered.any(|later| {
-        history.inputs[later].outputs().any(|record| record.key.is_some())
+        history.inputs()[later].outputs().any(|record| record.key.is_some())
             && history.batches_of(later).all(|batch| batch.by == *instance)
     })
 }
@@ -131,7 +131,7 @@ pub fn may_be_unrelated_to_stop(evidence: &Evidence<'_>, loss: &Loss<'_>) -> boo
 fn drops_new_inputs(evidence: &Evidence<'_>, loss: &Loss<'_>) -> bool {
     let stops = evidence.stops();
     evidence.judgment.of(Kind::Lost).any(|problem| {
-        let trace = &evidence.history.inputs[problem.input];
+        let trace = &evidence.history.inputs()[problem.input];
         let is_alive = |fetch: &Fetch| !stops.contains(&fetch.by);
         problem.input != loss.input
             && trace.batches.is_empty()

@@ -75,7 +75,7 @@ mod tests {
 
     pub const EXAMPLES: &[Example] = &[
         lost(UnloggedTable, payer, |app| {
-            app.history.database.unlogged_tables.push("payments".into());
+            app.history.observed.database.unlogged_tables.push("payments".into());
             app.fetch(0..4).ok(PAY, 0..4).commit(4).lose_rows_in_crash()
         }),
         lost(Unknown, payer, |app| app.fetch(0..4).ok(PAY, 0..4).commit(4).lose_rows_in_crash()),

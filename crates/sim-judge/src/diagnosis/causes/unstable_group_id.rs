@@ -33,7 +33,7 @@ pub const DEFINITION: Definition = Definition {
 pub fn of_duplicate(evidence: &Evidence<'_>, duplicate: &Problem) -> Option<Explanation> {
     let Evidence { baseline, history, .. } = *evidence;
     let Problem { input, .. } = *duplicate;
-    let trace = &history.inputs[input];
+    let trace = &history.inputs()[input];
     let excess = excess(baseline, history, input);
     let writers = writers(history, input, |output| excess.contains(output));
     let found = read_twice(history, input, &writers)?;
@@ -51,7 +51,7 @@ pub fn of_duplicate(evidence: &Evidence<'_>, duplicate: &Problem) -> Option<Expl
 
 /// Explains a result that has counted some input too often.
 pub fn of_any_input(history: &History) -> Option<Explanation> {
-    let repeated = (0..history.inputs.len()).filter(|input| history.is_redelivered(*input));
+    let repeated = (0..history.inputs().len()).filter(|input| history.is_redelivered(*input));
     repeated
         .take(MAX_EXAMINED)
         .find_map(|input| read_twice(history, input, &writers(history, input, |_| true)))
@@ -69,7 +69,7 @@ pub fn of_check(evidence: &Evidence<'_>, refetch: &Refetch<'_>) -> Option<Explan
 pub fn of_race(history: &History, race: &Race<'_>) -> Option<Explanation> {
     let [one, other] = [[race.read, race.write], [race.other; 2]].map(|handler| {
         let calls = history
-            .calls
+            .calls()
             .iter()
             .filter(|call| handler.iter().any(|own| own.transaction == call.transaction));
         BTreeSet::from_iter(calls.flat_map(|call| &call.inputs))
@@ -102,7 +102,7 @@ pub fn of_start(history: &History, start: &LateStart<'_>) -> Option<Explanation>
 /// Explains an input that two of some instances got in different groups. If no instances are
 /// given, any two count.
 fn read_twice(history: &History, input: usize, among: &BTreeSet<&Instance>) -> Option<Explanation> {
-    let mut fetches = Vec::from_iter(&history.inputs[input].fetches);
+    let mut fetches = Vec::from_iter(&history.inputs()[input].fetches);
     fetches.retain(|fetch| among.is_empty() || among.contains(&fetch.by));
     fetches.iter().enumerate().find_map(|(index, second)| {
         let mut earlier = fetches[..index].iter().filter(|first| first.topic == second.topic);
@@ -128,7 +128,7 @@ fn avoidable_delivery(
     if is_sibling && !has_stopped && !history.is_member(by.process()) {
         return Some(format!("{} and {by} both read {topic} without joining a group", second.by));
     }
-    let records = history.inputs[input].records.iter();
+    let records = history.inputs()[input].records.iter();
     let mut commits = records
         .filter(|record| record.partition.topic == *topic)
         .flat_map(|record| history.commits_past(record));
@@ -178,7 +178,7 @@ mod tests {
         duplicated(UnstableGroupId, payer, |app| in_new_group(app.store(0..4)).store(0..4)),
         // Both instances assign themselves the partition.
         duplicated(UnstableGroupId, copier, |app| {
-            app.history.requests.clear();
+            app.history.observed.requests.clear();
             app.handle(0..4).by("app#2").handle(0..4)
         }),
         // A fixed group would have delivered these inputs again too.
@@ -234,7 +234,7 @@ mod tests {
 
     fn in_new_group(app: &mut Builder) -> &mut Builder {
         app.group = "anonymous";
-        app.history.stable_groups = Some(BTreeSet::new());
+        app.history.observed.stable_groups = Some(BTreeSet::new());
         app.start("app#2")
     }
 

@@ -88,7 +88,7 @@ fn is_handover(
 }
 
 fn fetch_for<'a>(evidence: &Evidence<'a>, input: usize, batch: &Batch) -> Option<&'a Fetch> {
-    let mut fetches = evidence.history.inputs[input].fetches.iter();
+    let mut fetches = evidence.history.inputs()[input].fetches.iter();
     fetches.rfind(|fetch| fetch.by == batch.by && fetch.at <= batch.at)
 }
 

@@ -277,7 +277,7 @@ impl Lineage {
 
 impl History {
     /// Attributes the records and calls without tokens whose IDs are known by now.
-    pub fn follow_ids(&mut self, now: Instant) {
+    pub(crate) fn follow_ids(&mut self, now: Instant) {
         while self.lineage.has_new_writes() {
             let lineage = &mut self.lineage;
             let mut found = Vec::new();
@@ -313,7 +313,7 @@ impl History {
         match write.item {
             Item::Record(record) => self.add_record(&record, &inputs),
             Item::Sent(index) => {
-                self.batches[index].has_tokens = true;
+                self.observed.batches[index].has_tokens = true;
                 for input in inputs {
                     let batches = &mut self.inputs[input].batches;
                     if let Err(position) = batches.binary_search(&index) {
@@ -333,6 +333,6 @@ impl History {
                 return self.record_call(index, Call { inputs, ..self.calls[index].clone() }, now);
             }
         }
-        self.active = self.active.max(write.at);
+        self.observed.active = self.active.max(write.at);
     }
 }

@@ -247,7 +247,7 @@ impl<'a> KafkaCluster<'a> {
     }
 
     fn read_offsets(&mut self, history: &mut History) -> Result<(), KafkaError> {
-        for (Reader { group, topic, .. }, offsets) in &mut history.offsets {
+        for (Reader { group, topic, .. }, offsets) in &mut history.observed.offsets {
             for fetched in self.resources.committed_offsets(group)? {
                 if fetched.topic == TopicRef::Name(topic.clone()) && fetched.offset >= Offset::ZERO
                 {

@@ -69,7 +69,7 @@ fn affected(baseline: &Baseline, trial: &Finished, violation: Violation) -> BTre
         Violation::Claim(kind) => judgment.of(kind).map(|problem| problem.input).collect(),
         Violation::Invariant(_) | Violation::Copies => BTreeSet::new(),
         Violation::Check => {
-            let last = trial.history.inputs.len().checked_sub(1);
+            let last = trial.history.inputs().len().checked_sub(1);
             last.filter(|_| judgment.has_check_failed).into_iter().collect()
         }
     }
@@ -77,7 +77,7 @@ fn affected(baseline: &Baseline, trial: &Finished, violation: Violation) -> BTre
 
 /// Returns whether an input that fails without a fault has passed while nothing competed.
 fn is_due_to_competition(baseline: &Baseline, input: usize) -> bool {
-    baseline.lacks_competition() && input < baseline.history.inputs.len()
+    baseline.lacks_competition() && input < baseline.history.inputs().len()
 }
 
 /// A downtime also leaves a backlog.
@@ -89,14 +89,14 @@ fn has_many_inputs(faults: &[Fault]) -> bool {
 /// tried no write. A counter for a customer has no token, so its calls are only counted.
 fn were_refused(history: &History, lost: &BTreeSet<usize>) -> bool {
     let without_token = history.calls_since_first_input().filter(|call| !call.has_tokens());
-    let asks_for_each = without_token.count() >= history.inputs.len();
+    let asks_for_each = without_token.count() >= history.inputs().len();
     let disturbed: BTreeSet<&Instance> = (history.events.iter())
         .filter(|event| event.disruption().is_some() || event.is_stop())
         .map(|event| &event.instance)
         .collect();
-    history.calls.iter().all(|call| call.failure.is_none())
+    history.calls().iter().all(|call| call.failure.is_none())
         && lost.iter().all(|input| {
-            let trace = &history.inputs[*input];
+            let trace = &history.inputs()[*input];
             matches!(&trace.fetches[..], [fetch] if !disturbed.contains(&fetch.by))
                 && trace.batches.is_empty()
                 && !trace.has_rows()
@@ -127,20 +127,20 @@ impl Doubtful {
         let violation = diagnosis.violation;
         let affected = affected(baseline, trial, violation);
         let last = *affected.last()?;
-        if last < baseline.history.inputs.len() || baseline.loses_without_faults {
+        if last < baseline.history.inputs().len() || baseline.loses_without_faults {
             return None;
         }
         if faults.is_empty() && is_due_to_competition(baseline, *affected.first()?) {
             return None;
         }
-        let mut traces = affected.iter().map(|input| &history.inputs[*input]);
+        let mut traces = affected.iter().map(|input| &history.inputs()[*input]);
         if violation == Violation::Claim(Kind::Lost)
             && traces.any(|trace| trace.submission.is_none() && trace.fetches.is_empty())
         {
             // The application cannot have rejected an input that it never got.
             return None;
         }
-        let total = history.inputs.len();
+        let total = history.inputs().len();
         let copies = Copies::of(&affected, total, baseline.count());
         let is_unexplained = diagnosis.cause == Cause::Unknown
             || Class::of(faults) == Class::Load
@@ -155,8 +155,9 @@ impl Doubtful {
             }
             // A constraint may reject an input for which nothing is left.
             Violation::Claim(Kind::Stuck) => {
-                let mut calls = history.calls.iter().filter(|call| call.failure.is_some());
-                has_many_inputs(faults) && calls.any(|call| call.at >= history.inputs[last].written)
+                let mut calls = history.calls().iter().filter(|call| call.failure.is_some());
+                has_many_inputs(faults)
+                    && calls.any(|call| call.at >= history.inputs()[last].written)
             }
             Violation::Check => has_many_inputs(faults) && is_unexplained,
             Violation::Invariant(_)
@@ -223,10 +224,12 @@ impl InputLimit {
 
 impl Search<'_> {
     /// Runs rounds without faults until there are enough inputs, or a claim is violated.
-    fn run_control(
+    pub(in crate::search) fn run_control(
         &self,
         baseline: &Baseline,
         rounds: &VecDeque<Job>,
+        activity: &str,
+        deadline: Instant,
     ) -> Result<Option<Finished>, SearchError> {
         let context = self.context;
         let monitor = self.monitor;
@@ -236,9 +239,8 @@ impl Search<'_> {
             let rest = Rerun { is_aborted, rounds: Mutex::new(rounds) };
             monitor.accept(run_with_faults(context, baseline, first, &rest)?)
         };
-        let deadline = Instant::now() + MAX_TIME;
         let should_stop = || (context.workspace.is_interrupted)() || Instant::now() >= deadline;
-        run_one_until(self.console, "sending as many inputs in small groups", &should_stop, &run)
+        run_one_until(self.console, activity, &should_stop, &run)
     }
 
     /// Returns a limit unless the failure needs its faults or its load.
@@ -257,7 +259,8 @@ impl Search<'_> {
         let most = if failure.is_temporary { MAX_INPUTS_IF_TEMPORARY } else { usize::MAX };
         let needed = failure.inputs.min(most);
         let rounds = failure.control_rounds(baseline, needed);
-        let control = self.run_control(baseline, &rounds)?;
+        let activity = "sending as many inputs in small groups";
+        let control = self.run_control(baseline, &rounds, activity, Instant::now() + MAX_TIME)?;
         if (self.console.is_interrupted)() {
             let observation = "the trial without faults was interrupted";
             let undecided = failure.undecided(ReasonId::Interrupted, observation, None);
@@ -277,7 +280,7 @@ impl Search<'_> {
             return Ok(Some(InputLimit { violation, inputs: Some(inputs), undecided }));
         }
         let unfinished = trial.rounds.iter().find(|round| !round.is_complete);
-        let inputs = unfinished.map_or(trial.history.inputs.len(), |round| round.inputs.start);
+        let inputs = unfinished.map_or(trial.history.inputs().len(), |round| round.inputs.start);
         let is_out_of_time = matches!(trial.end, End::Aborted(_));
         if inputs >= needed || (failure.is_temporary && !is_out_of_time) || !baseline.can_repeat {
             return Ok(None);

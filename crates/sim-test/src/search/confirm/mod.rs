@@ -194,7 +194,7 @@ impl Search<'_> {
         work(&Search { context: &Context { test, schedule, ..*self.context }, ..*self })
     }
 
-    pub(super) fn repeat(
+    fn repeat(
         &self,
         baseline: &Baseline,
         faults: &[Fault],

@@ -38,7 +38,7 @@ impl Series {
     fn has_met_state(&self, baseline: &Baseline) -> bool {
         let [Fault { state: Some(state), .. }] = &self.faults[..] else { return false };
         self.trials.iter().all(|Finished { history, .. }| {
-            states_at_kill(baseline, history, 0..history.inputs.len()).contains(state)
+            states_at_kill(baseline, history, 0..history.inputs().len()).contains(state)
         })
     }
 

@@ -98,8 +98,8 @@ impl Driver<'_> {
     pub(super) fn finish_refusals(&self, stop: Option<&Stop>) -> Result<(), Fatal> {
         self.poll_refusals()?;
         // The application's own problem comes first, because it may hide that it uses that server.
-        let has_obstacle =
-            self.trial.history().inputs.is_empty() || self.commands.gate.has_refused_application();
+        let has_obstacle = self.trial.history().inputs().is_empty()
+            || self.commands.gate.has_refused_application();
         let may_wait = has_obstacle && !matches!(stop, Some(Stop::Fatal(_)));
         self.commands.check(|_| may_wait)
     }

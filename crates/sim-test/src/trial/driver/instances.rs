@@ -300,12 +300,13 @@ impl<'a> Instances<'a> {
     /// Kills the instances, and returns their output.
     pub fn finish(&mut self, cluster: &dyn Cluster, history: &mut History) -> Vec<Note> {
         for process in &self.context.test.processes {
-            let signature = history.signatures.entry(process.name.clone()).or_default();
+            let signature = history.observed.signatures.entry(process.name.clone()).or_default();
             signature.runs_bytewax = process.command.iter().any(|word| word.contains("bytewax"));
         }
         let mut notes = Vec::new();
         for (instance, log) in &self.logs {
-            let signature = history.signatures.entry(instance.process().into()).or_default();
+            let signature =
+                history.observed.signatures.entry(instance.process().into()).or_default();
             for (at, message) in log.lines() {
                 signature.logs_like_spring |=
                     SPRING_PATTERNS.iter().any(|pattern| message.contains(pattern));
@@ -316,7 +317,7 @@ impl<'a> Instances<'a> {
             }
         }
         self.running.clear();
-        history.files = self.written_files();
+        history.observed.files = self.written_files();
         notes
     }
 

@@ -300,7 +300,7 @@ fn create_files(context: &Context<'_>, parameters: &Parameters) -> Result<(), Fa
 }
 
 fn sequence_note(history: &History) -> Option<Note> {
-    let first = history.inputs.first().filter(|_| history.database.advanced_sequences > 0)?;
+    let first = history.inputs().first().filter(|_| history.database.advanced_sequences > 0)?;
     let message = "the test advanced the sequences of its database, so that IDs differ by table";
     Some(Note { at: first.written, process: "".into(), message: message.into() })
 }
@@ -403,7 +403,7 @@ impl<'a> Driver<'a> {
             self.poll_steps();
             if self.trial.job().is_none() {
                 self.instances.observe();
-                self.trial.history_mut().logged_errors = self.instances.logged_errors();
+                self.trial.history_mut().observed.logged_errors = self.instances.logged_errors();
             }
         }
         if self.clock.is_simulated() && self.trial.job().is_none() {
@@ -459,8 +459,8 @@ impl<'a> Driver<'a> {
         self.cluster.check().map_err(Fatal::Cluster)?;
         self.instances.record_connections(history)?;
         let refused_at = history.refused_at.unwrap_or(self.cluster.now());
-        history.refused_at = history.has_refused_connection().then_some(refused_at);
-        history.has_outside_server |= !self.clock.outside_servers().is_empty();
+        history.observed.refused_at = history.has_refused_connection().then_some(refused_at);
+        history.observed.has_outside_server |= !self.clock.outside_servers().is_empty();
         if self.trial.job().is_some() {
             warn_of_servers(self.context, self.trial.history());
         } else if self.commands.gate.has_refused_application() {
@@ -605,7 +605,7 @@ impl<'a> Driver<'a> {
         // Only a later read shows what has survived.
         self.cluster.catch_up();
         self.invalidate_queries();
-        self.trial.history_mut().active = self.cluster.now();
+        self.trial.history_mut().observed.active = self.cluster.now();
         Ok(())
     }
 
@@ -657,7 +657,7 @@ impl<'a> Driver<'a> {
         }
         let queries = self.finish_queries(stop.as_ref());
         if self.trial.job().is_none() {
-            self.trial.history_mut().input_errors = self.instances.input_errors();
+            self.trial.history_mut().observed.input_errors = self.instances.input_errors();
         }
         let history = self.trial.history_mut();
         self.cluster.finish(history);
@@ -676,7 +676,7 @@ impl<'a> Driver<'a> {
         bypass?;
         queries?;
         let traffic = self.registry.traffic();
-        history.registry_requests = traffic.requests;
+        history.observed.registry_requests = traffic.requests;
         let mut observations = self.instances.observations;
         observations.containers = std::mem::take(&mut self.instances.containers.stopped);
         let images = Vec::from_iter(self.context.test.deployments.values().map(|one| &one.image));

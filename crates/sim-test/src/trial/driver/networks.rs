@@ -161,7 +161,7 @@ impl Networks {
     /// Copies the attempts to a history. Fails if a network has not worked as it should.
     pub fn record(&self, history: &mut History) -> Result<(), Fatal> {
         let mut state = lock(&self.state);
-        history.connections.clear();
+        history.observed.connections.clear();
         for mut attempt in state.attempts.iter().chain(&state.silent).cloned() {
             // One process may call another before that listens.
             if attempt.is_obstacle()
@@ -169,7 +169,7 @@ impl Networks {
             {
                 attempt.outcome = ConnectionOutcome::Forwarded(process);
             }
-            attempt.recorded().add_to(&mut history.connections);
+            attempt.recorded().add_to(&mut history.observed.connections);
         }
         state.failure.take().map_or(Ok(()), |error| Err(Fatal::Network(error)))
     }

@@ -61,14 +61,14 @@ fn polling_time(history: &History, now: Instant) -> Duration {
         !matches!(kind.api, Api::Fetch | Api::Heartbeat | Api::ConsumerGroupHeartbeat)
     });
     let times = (requests.map(|(_, at)| *at))
-        .chain(history.calls.last().map(|call| call.at))
+        .chain(history.calls().last().map(|call| call.at))
         .chain(history.events.last().map(|event| event.at));
     now.since(times.fold(history.active, Instant::max).min(now))
 }
 
 /// Returns whether an attempt to reach a dependency has just failed.
 fn is_retrying(history: &History, now: Instant) -> bool {
-    let call = history.calls.last().and_then(|call| call.failure.as_ref());
+    let call = history.calls().last().and_then(|call| call.failure.as_ref());
     let connection =
         history.events.last().filter(|event| matches!(event.kind, EventKind::Unreachable(_)));
     let failed_at = call.map(|failure| failure.at).max(connection.map(|event| event.at));

@@ -77,7 +77,7 @@ impl Driver<'_> {
         let Some(error) = self.checker.as_ref().and_then(|checker| checker.error(is_at_end)) else {
             return Ok(());
         };
-        history.evaluations.error = Some(error.to_string());
+        history.observed.evaluations.error = Some(error.to_string());
         if has_faults { Ok(()) } else { Err(Box::new(error.clone()).into()) }
     }
 

@@ -16,7 +16,7 @@ use super::records::RecordFaults;
 use super::supervisor::Supervisor;
 use crate::baseline::Baseline;
 use crate::clock::{ClockKind, Schedule};
-use crate::history::{Check, EventKind, History, Journal, Observation, Observed, Submission};
+use crate::history::{Check, EventKind, History, Observation, Observed, Submission};
 use crate::inputs::{Input, Inputs};
 use crate::instance::Instance;
 use crate::pace::{Limits, Pace};
@@ -54,7 +54,7 @@ pub struct WrongServer {
 impl WrongServer {
     /// Returns the process that got the inputs of a run, if the run stalled without any output.
     pub fn of(test: &Test, run: &Finished) -> Option<WrongServer> {
-        let inputs = &run.history.inputs;
+        let inputs = run.history.inputs();
         let is_used = inputs.iter().any(|trace| {
             has_output(test, trace) || !trace.batches.is_empty() || !trace.calls.is_empty()
         });
@@ -113,14 +113,14 @@ fn new_history(setup: Setup<'_>, baseline: Option<&Baseline>) -> History {
         preloaded: setup.test.filled_topics().cloned().collect(),
         ..Observed::default()
     };
-    let journal = setup.test.recorder.is_some().then(Journal::default);
-    let mut history = History { observed, journal, ..History::default() };
+    let lineage =
+        baseline.map(|baseline| baseline.history.lineage().for_trial()).unwrap_or_default();
+    let mut history = History::new(observed, lineage, setup.test.recorder.is_some());
     if let Some(baseline) = baseline {
-        history.stable_groups = Some(baseline.stable_groups.clone());
-        history.lineage = baseline.history.lineage.for_trial();
-        history.server.clone_from(&baseline.history.server);
+        history.observed.stable_groups = Some(baseline.stable_groups.clone());
+        history.observed.server.clone_from(&baseline.history.server);
         for reader in baseline.history.offsets.keys() {
-            history.offsets.entry(reader.clone()).or_default();
+            history.observed.offsets.entry(reader.clone()).or_default();
         }
     }
     history
@@ -176,7 +176,7 @@ impl<'a> App<'a> {
 
     /// Returns the least time between two passes over all inputs.
     pub fn scan_interval(&self) -> Duration {
-        let thousands = u64::try_from(self.history.inputs.len() / 1_000).unwrap_or(u64::MAX);
+        let thousands = u64::try_from(self.history.inputs().len() / 1_000).unwrap_or(u64::MAX);
         Duration::from_secs(thousands).min(MAX_SCAN_INTERVAL)
     }
 
@@ -198,7 +198,7 @@ impl<'a> App<'a> {
         self.watch_progress();
         self.forget_occasional_readers();
         // A fault may wait for a record that belongs to its input only through a row.
-        if !self.history.inputs.is_empty() && self.history.lineage.awaits_rows() {
+        if !self.history.inputs().is_empty() && self.history.lineage().awaits_rows() {
             let pause = CHECK_INTERVAL.max(self.clock.idle()).max(self.scan_interval());
             self.actions.push(Action::ReadTables { pause });
         }
@@ -235,7 +235,7 @@ impl<'a> App<'a> {
 
     /// Gives the application time to react to something that the trial has just done.
     pub fn restart_idle_time(&mut self) {
-        self.history.active = self.now();
+        self.history.observed.active = self.now();
         self.clock.restart_idle_time();
         self.clock.record_progress();
     }
@@ -247,10 +247,10 @@ impl<'a> App<'a> {
 
     /// Does the same with records of at least some size.
     pub fn write_padded(&mut self, count: usize, bytes: usize) -> Result<(), Fatal> {
-        let first = self.history.inputs.len();
+        let first = self.history.inputs().len();
         let records = self.add_inputs(count, bytes)?;
         if self.test.has_steps() {
-            return self.begin_entities(first..self.history.inputs.len(), bytes);
+            return self.begin_entities(first..self.history.inputs().len(), bytes);
         }
         self.send_with_faults(records)
     }
@@ -274,7 +274,7 @@ impl<'a> App<'a> {
 
     /// Adds inputs to the history, and returns their records.
     pub fn add_inputs(&mut self, count: usize, bytes: usize) -> Result<Vec<Input>, Fatal> {
-        let first = self.history.inputs.len();
+        let first = self.history.inputs().len();
         let end = (first + count).next_multiple_of(self.inputs.topics());
         let mut records = Vec::new();
         for number in first..end.min(self.inputs.capacity()) {
@@ -343,7 +343,7 @@ impl<'a> App<'a> {
         let is_due = self.history.checks.last().is_none_or(|last| now >= last.ended + pause);
         if self.has_sink() && self.check.is_none() && is_due {
             self.actions.push(Action::ReadSink(self.history.arrived_inputs()));
-            let inputs = self.history.inputs.len();
+            let inputs = self.history.inputs().len();
             self.check = Some(Check { started: now, ended: now, inputs, ..Check::default() });
         }
     }
@@ -357,9 +357,9 @@ impl<'a> App<'a> {
             history.observe(Observation::SinkRead { at: now, inputs: snapshot.rows });
         if has_new_rows || history.check_failure().is_some() != snapshot.failure.is_some() {
             // This check has already seen the change.
-            history.active = history.active.max(check.started);
+            history.observed.active = history.active.max(check.started);
         }
-        history.checks.push(Check {
+        history.observed.checks.push(Check {
             ended: now,
             failure: snapshot.failure,
             exit_code: snapshot.exit_code,
@@ -403,13 +403,13 @@ pub struct Bursts {
 
 impl Bursts {
     pub fn new(app: &App<'_>, count: usize, pace: Pace) -> Bursts {
-        let end = (app.history.inputs.len() + count).min(app.inputs.capacity());
+        let end = (app.history.inputs().len() + count).min(app.inputs.capacity());
         Bursts { end, pace, last: None }
     }
 
     /// Writes a burst if one is due. Returns whether the interval after the last is over.
     pub fn poll(&mut self, app: &mut App<'_>) -> Result<bool, Fatal> {
-        let left = self.end.saturating_sub(app.history.inputs.len());
+        let left = self.end.saturating_sub(app.history.inputs().len());
         if left > 0 && app.history.evaluations.violation.is_none() && self.is_due(app) {
             app.write(left.min(self.pace.burst))?;
             self.last = Some(app.clock.start_wait());

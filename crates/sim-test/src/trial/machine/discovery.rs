@@ -14,7 +14,7 @@ use super::clock::WaitStart;
 use super::io::Action;
 use super::normal::is_blocked;
 use crate::discovery::FirstRun;
-use crate::history::{History, Trace, Turn};
+use crate::history::{History, Observation, Trace, Turn};
 use crate::inputs::Input;
 use crate::spec::Transport;
 use crate::trial::error::{Stall, Stop};
@@ -159,9 +159,13 @@ impl Discovering {
         let at = app.now();
         let records = self.unsent.extract_if(.., |record| record.partition.topic == topic);
         app.send(records.collect());
-        let is_sent = |trace: &&mut Trace| trace.partition.topic == topic;
-        app.history.inputs.iter_mut().filter(is_sent).for_each(|trace| trace.written = at);
-        app.history.traffic.turns.push(Turn { topic, at });
+        for input in 0..app.history.inputs().len() {
+            let Trace { key, partition, .. } = app.history.inputs()[input].clone();
+            if partition.topic == topic {
+                app.history.observe(Observation::StepSent { input, at, key, partition });
+            }
+        }
+        app.history.observed.traffic.turns.push(Turn { topic, at });
         self.enter(app, Phase::Turn);
         Ok(false)
     }
@@ -171,7 +175,7 @@ impl Discovering {
 fn has_any_effect(history: &History) -> bool {
     let Some(first) = history.traffic.turns.first() else { return false };
     history.batches.first().is_some_and(|batch| batch.at >= first.at)
-        || history.inputs.iter().any(|trace| {
+        || history.inputs().iter().any(|trace| {
             !trace.batches.is_empty() || !trace.calls.is_empty() || trace.failure().is_some()
         })
 }

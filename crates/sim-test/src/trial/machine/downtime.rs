@@ -72,7 +72,7 @@ impl Downtime {
             }
             Downtime::Changing { leaders, .. } if app.is_changed(fault, leaders) => {
                 if fault == RecordFault::ExpireOffsets {
-                    app.history.offsets.values_mut().for_each(|offsets| offsets.clear());
+                    app.history.observed.offsets.values_mut().for_each(|offsets| offsets.clear());
                 } else if !app.write_while_down() && is_retention {
                     return Some(app.end_downtime(Change::Impossible));
                 }
@@ -150,7 +150,7 @@ impl App<'_> {
     fn write_while_down(&mut self) -> bool {
         let mut count = INPUTS_WHILE_DOWN;
         if self.baseline.is_some_and(|baseline| !baseline.can_repeat) {
-            count = count.min(self.inputs.count().saturating_sub(self.history.inputs.len()) / 2);
+            count = count.min(self.inputs.count().saturating_sub(self.history.inputs().len()) / 2);
         }
         count > 0 && self.write(count).is_ok()
     }

@@ -56,7 +56,7 @@ impl Drain {
         }
         app.read_sink();
         let idle = app.known_idle().filter(|idle| *idle >= self.min_idle)?;
-        let written = app.history.inputs.len();
+        let written = app.history.inputs().len();
         watchdog.unfinished.update(app, baseline);
         let judgment = &watchdog.unfinished.judgment;
         let has_work = judgment.is_open()
@@ -89,7 +89,7 @@ impl Drain {
         if self.restarting.iter().flatten().any(|instance| app.supervisor.is_alive(instance)) {
             app.restart_idle_time();
         } else if app.has_recovered() {
-            app.history.restarted_after = app.history.inputs.len();
+            app.history.observed.restarted_after = app.history.inputs().len();
             app.restart_idle_time();
             self.restarting = None;
         }
@@ -149,6 +149,6 @@ fn may_deliver(app: &App<'_>, baseline: &Baseline, judgment: &Judgment) -> bool 
         || history.restarted_after > 0
         || test.has_dependencies()
         || test.processes.iter().any(|process| !baseline.history.is_consumer(&process.name));
-    let mut fetches = lost.flat_map(|loss| &history.inputs[loss.input].fetches);
+    let mut fetches = lost.flat_map(|loss| &history.inputs()[loss.input].fetches);
     has_store || fetches.any(|fetch| app.supervisor.is_alive(&fetch.by))
 }

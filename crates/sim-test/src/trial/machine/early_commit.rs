@@ -33,7 +33,7 @@ pub struct EarlyCommits<'a> {
 impl EarlyCommits<'_> {
     /// Returns a live instance of the process that has made such a commit.
     pub fn committer(&self) -> Option<Instance> {
-        let mut unchecked = self.first_incomplete.get()..self.app.history.inputs.len();
+        let mut unchecked = self.first_incomplete.get()..self.app.history.inputs().len();
         let end = unchecked.end;
         self.first_incomplete.set(unchecked.find(|input| self.lacks_record(*input)).unwrap_or(end));
         self.offset_committer().or_else(|| self.confirmer())
@@ -42,7 +42,7 @@ impl EarlyCommits<'_> {
     /// A relay commits a change by confirming it to the replication slot.
     fn confirmer(&self) -> Option<Instance> {
         let history = &self.app.history;
-        let inputs = self.round.inputs.start..history.inputs.len();
+        let inputs = self.round.inputs.start..history.inputs().len();
         let mut unfinished = inputs.filter(|input| {
             history.last_change(*input, self.process).is_some()
                 && (self.lacks_call(*input) || self.lacks_record(*input))
@@ -67,7 +67,7 @@ impl EarlyCommits<'_> {
     }
 
     fn is_early(&self, commit: &Commit, delayed_since: Option<Instant>) -> bool {
-        let inputs = &self.app.history.inputs;
+        let inputs = self.app.history.inputs();
         let delays_calls = self.delay.is_some_and(|delay| delay.fault.trigger.call().is_some());
         let first = if delays_calls || delayed_since.is_some() {
             self.round.inputs.start
@@ -87,7 +87,7 @@ impl EarlyCommits<'_> {
         let delay = self.delay?;
         let normal = &self.baseline.history;
         let has_tokens = match delay.fault.trigger.call() {
-            Some(_) => normal.calls.iter().any(|call| call.has_tokens() && self.is_delayed(call)),
+            Some(_) => normal.calls().iter().any(|call| call.has_tokens() && self.is_delayed(call)),
             None => normal.has_tokens(delay.fault.trigger.topic()?),
         };
         delay.victim.as_ref().filter(|_| !has_tokens).map(|victim| victim.at)

@@ -107,7 +107,7 @@ impl<'a> App<'a> {
         for cycle in inputs.step_by(self.inputs.topics()) {
             for (sequence, steps) in self.test.sequences.iter().enumerate() {
                 let first = cycle + steps.slots.start;
-                self.history.steps.open.insert(first);
+                self.history.observed.steps.open.insert(first);
                 self.advance(
                     Entity {
                         first,
@@ -190,8 +190,8 @@ impl<'a> App<'a> {
             }
             entity.state = State::Ready;
         }
-        self.history.steps.open.remove(&entity.first);
-        self.history.active = self.now();
+        self.history.observed.steps.open.remove(&entity.first);
+        self.history.observed.active = self.now();
         Ok(())
     }
 
@@ -200,8 +200,9 @@ impl<'a> App<'a> {
         let step = &self.steps_of(entity)[0];
         let sent = &mut entity.copies.sent;
         // Copies can differ, so the two runs without faults try both orders for each entity.
-        let is_ascending =
-            (entity.first / self.inputs.topics() + self.trial_number).is_multiple_of(2);
+        // The first input of a trial is always sent first, because it ends the application's start.
+        let cycle = entity.first / self.inputs.topics();
+        let is_ascending = cycle == 0 || (cycle + self.trial_number).is_multiple_of(2);
         if self.baseline.is_some() || matches!(step.action, StepAction::Wait(_)) {
             *sent = 0..step.copies;
             sent.clone()
@@ -224,7 +225,7 @@ impl<'a> App<'a> {
         let at = self.now();
         let inputs = self.inputs_of(entity);
         // The idle time restarts at the next poll, so that all entities of this one see the same.
-        self.history.active = at;
+        self.history.observed.active = at;
         self.clock.record_progress();
         let copies = self.take_copies(entity);
         for input in inputs.clone().take(copies.end).skip(copies.start) {
@@ -249,7 +250,7 @@ impl<'a> App<'a> {
                     entity_number(entity.first),
                     describe_duration(time)
                 );
-                self.history.steps.events.push(StepEvent {
+                self.history.observed.steps.events.push(StepEvent {
                     at,
                     entity: entity.first,
                     result: StepResult::Done,
@@ -283,7 +284,7 @@ impl<'a> App<'a> {
             let submission = Submission::Failed(format!("was not sent, because {}", event.text));
             self.history.observe(Observation::Submission { input, submission });
         }
-        let steps = &mut self.history.steps;
+        let steps = &mut self.history.observed.steps;
         steps.open.remove(&entity.first);
         steps.abandoned.insert(entity.first);
         steps.events.push(event);
@@ -295,7 +296,7 @@ impl<'a> App<'a> {
         let history = &self.history;
         // A producer does not wait for the retries of a consumer before it writes the same topic.
         let is_same_topic = next.origin == self.steps_of(entity)[0].origin;
-        let records = history.inputs[entity.first..self.inputs_of(entity).end]
+        let records = history.inputs()[entity.first..self.inputs_of(entity).end]
             .iter()
             .flat_map(|trace| &trace.records);
         records
@@ -314,7 +315,7 @@ impl<'a> App<'a> {
     /// batch without a change of the outcome.
     fn is_ordered_by_kafka(&self, entity: &Entity, next: &EntityStep) -> bool {
         let inputs = self.inputs_of(entity);
-        let traces = &self.history.inputs;
+        let traces = self.history.inputs();
         let is_one_stage = self.baseline.is_some_and(|baseline| {
             let normal = &baseline.history;
             let mut topics = normal.subscriptions.iter().filter(|topic| !self.test.is_input(topic));
@@ -335,11 +336,11 @@ impl<'a> App<'a> {
         let Some(baseline) = self.baseline.filter(|_| !self.inputs_of(entity).is_empty()) else {
             return false;
         };
-        let normal = |input: usize| &baseline.history.inputs[input % baseline.count()];
-        let current = &self.history.inputs[next - 1];
+        let normal = |input: usize| &baseline.history.inputs()[input % baseline.count()];
+        let current = &self.history.inputs()[next - 1];
         current.submission.is_none()
             && !current.fetches.is_empty()
-            && current.partition != self.history.inputs[next].partition
+            && current.partition != self.history.inputs()[next].partition
             && !may_be_reply(normal(next - 1), normal(next))
     }
 
@@ -348,7 +349,7 @@ impl<'a> App<'a> {
         let history = &self.history;
         inputs.any(|input| {
             history.calls_of(input).any(|call| call.committed >= Some(since) && !call.is_read())
-                || history.inputs[input].outputs().any(|record| record.at >= since)
+                || history.inputs()[input].outputs().any(|record| record.at >= since)
         })
     }
 
@@ -363,10 +364,11 @@ impl<'a> App<'a> {
     /// Returns whether the next copy would not compete with those that were sent.
     fn is_copy_finished(&self, entity: &Entity) -> bool {
         let inputs = self.inputs_of(entity);
-        let sent =
-            self.history.inputs[inputs.clone()].get(entity.copies.sent.clone()).unwrap_or_default();
+        let sent = self.history.inputs()[inputs.clone()]
+            .get(entity.copies.sent.clone())
+            .unwrap_or_default();
         let is_unwritten =
-            sent.iter().any(|trace| trace.submission.is_none() && trace.records.is_empty());
+            sent.iter().any(|trace| trace.submission.is_none() && !trace.is_in_log());
         let unhandled = self.unhandled(entity, &self.steps_of(entity)[0]);
         if is_unwritten || self.status.has_calls_in_flight || !self.are_fetched(&unhandled) {
             return false;
@@ -389,7 +391,7 @@ impl<'a> App<'a> {
         let [_, next, ..] = self.steps_of(entity) else { return true };
         let history = &self.history;
         let sent = entity.first..self.inputs_of(entity).end;
-        let traces = &history.inputs[self.inputs_of(entity)];
+        let traces = &history.inputs()[self.inputs_of(entity)];
         let is_record = matches!(next.action, StepAction::Record);
         let is_overtaken = |trace: &Trace| {
             is_record
@@ -398,8 +400,8 @@ impl<'a> App<'a> {
         if !traces.is_empty() && traces.iter().all(is_overtaken) {
             return true;
         }
-        let is_unwritten = |trace: &Trace| trace.submission.is_none() && trace.records.is_empty();
-        if history.inputs[sent.clone()]
+        let is_unwritten = |trace: &Trace| trace.submission.is_none() && !trace.is_in_log();
+        if history.inputs()[sent.clone()]
             .iter()
             .any(|trace| is_unwritten(trace) && !is_overtaken(trace))
             || history.unreadable.range(sent.clone()).next().is_some()

@@ -135,8 +135,8 @@ impl<'a> Faults<'a> {
         let history = &app.history;
         self.keeps_input_idle()
             && Kind::Stuck.bound(&app.test.claims).is_some()
-            && (self.first_input..history.inputs.len()).any(|input| {
-                let trace = &history.inputs[input];
+            && (self.first_input..history.inputs().len()).any(|input| {
+                let trace = &history.inputs()[input];
                 self.baseline.has_output(input)
                     && !history.is_passed(input)
                     && !trace.has_rows()
@@ -230,7 +230,7 @@ impl<'a> Faults<'a> {
     }
 
     fn written(&self, app: &App<'_>) -> usize {
-        app.history.inputs.len() - self.first_input
+        app.history.inputs().len() - self.first_input
     }
 
     /// Returns the most inputs that the round can write before its last ones.
@@ -452,7 +452,7 @@ impl<'a> Faults<'a> {
 
     /// Returns whether the process of the next fault has committed more than the first burst.
     fn has_committed(&self, app: &App<'_>) -> bool {
-        let end = app.history.inputs.len();
+        let end = app.history.inputs().len();
         let later = end.min(self.first_input + self.pace.burst)..end;
         self.pending().is_some_and(|next| app.history.has_committed(&next.fault.process, later))
     }
@@ -479,12 +479,12 @@ fn is_load(injection: &Injection) -> bool {
 /// Returns whether the clients have sent the metadata requests of their start, which would find an
 /// added partition at once.
 fn is_start_over(app: &App<'_>) -> bool {
-    app.history.inputs.first().is_some_and(|first| app.now() > first.written + START_TIME)
+    app.history.inputs().first().is_some_and(|first| app.now() > first.written + START_TIME)
 }
 
 /// Returns whether a producer has got a response since the first input, or has had the time.
 fn is_warm(app: &App<'_>) -> bool {
-    let Some(first) = app.history.inputs.first() else { return false };
+    let Some(first) = app.history.inputs().first() else { return false };
     let mut batches = app.history.batches.iter();
     app.now() > first.written + WARM_UP
         || batches.any(|batch| batch.response.is_some() && batch.at >= first.written)

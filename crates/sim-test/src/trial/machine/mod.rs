@@ -157,7 +157,7 @@ impl<'a> Trial<'a> {
     /// Returns whether the current round has more traffic than a query after each commit allows.
     pub const fn is_loaded(&self) -> bool {
         let app = &self.app;
-        app.is_loaded() || (app.baseline.is_none() && app.history.inputs.len() > MAX_LIGHT_INPUTS)
+        app.is_loaded() || (app.baseline.is_none() && app.history.inputs().len() > MAX_LIGHT_INPUTS)
     }
 
     /// Returns what the queries have found in the runs without faults.

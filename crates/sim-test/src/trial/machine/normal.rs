@@ -115,7 +115,7 @@ impl Normal {
 /// Returns the time between two checks, each of which reads all outputs. While the application
 /// works, it grows with the inputs, so that the number of checks does not.
 fn check_interval(app: &App<'_>) -> Duration {
-    let thousands = u32::try_from(app.history.inputs.len() / 1_000).unwrap_or(u32::MAX);
+    let thousands = u32::try_from(app.history.inputs().len() / 1_000).unwrap_or(u32::MAX);
     let interval = if app.clock.idle() < WORKING_PAUSE {
         WORKING_CHECK_INTERVAL * thousands
     } else {
@@ -139,14 +139,14 @@ pub fn is_blocked(app: &mut App<'_>) -> bool {
         && (supervisor.failures > 0 || clock.idle() >= ERROR_TIMEOUT)
     {
         return true;
-    } else if history.inputs.is_empty() {
+    } else if history.inputs().is_empty() {
         supervisor.early_rejections = errors.rejected_inputs;
         return (errors.unreachable_brokers > 0 || app.status.cluster.login_failure.is_some())
             && history.clients.is_empty()
             && clock.idle() >= ERROR_TIMEOUT;
     }
     let rejections = errors.rejected_inputs.saturating_sub(supervisor.early_rejections);
-    let is_hopeless = if rejections >= history.inputs.len().min(MANY_REJECTIONS) {
+    let is_hopeless = if rejections >= history.inputs().len().min(MANY_REJECTIONS) {
         clock.stalled_unskipped() >= ERROR_TIMEOUT.max(app.test.idle)
     } else {
         rejections > 0
@@ -154,7 +154,7 @@ pub fn is_blocked(app: &mut App<'_>) -> bool {
     };
     is_hopeless
         && !is_working(app)
-        && app.history.inputs.iter().all(|trace| trace.batches.is_empty() && !trace.has_rows())
+        && app.history.inputs().iter().all(|trace| trace.batches.is_empty() && !trace.has_rows())
 }
 
 fn has_failed_to_start(app: &App<'_>) -> bool {
@@ -166,7 +166,7 @@ fn has_failed_to_start(app: &App<'_>) -> bool {
 fn begin_pass(app: &mut App<'_>, pass: Pass) -> Normal {
     let count = app.inputs.count();
     if pass != Pass::First {
-        app.history.observed.passes.push(app.history.inputs.len());
+        app.history.observed.passes.push(app.history.inputs().len());
     }
     let is_short = pass == Pass::Second && !app.history.is_fixed;
     let length = if is_short { second_pass(count) } else { count };
@@ -176,7 +176,7 @@ fn begin_pass(app: &mut App<'_>, pass: Pass) -> Normal {
 fn end_pass(app: &mut App<'_>, pass: Pass) -> Normal {
     match pass {
         Pass::First => {
-            app.history.unskipped = app.clock.unskipped(app.inputs_allowed_at);
+            app.history.observed.unskipped = app.clock.unskipped(app.inputs_allowed_at);
             app.history.observe(Observation::FirstPassEnded);
             begin_pass(app, Pass::Second)
         }
@@ -195,20 +195,20 @@ fn is_whole(app: &App<'_>, pass: Pass) -> bool {
 
 fn incomplete_destinations(app: &App<'_>, pass: Pass) -> impl Iterator<Item = Destination> {
     let history = &app.history;
-    let (first, later) = history.inputs.split_at(app.inputs.count());
+    let (first, later) = history.inputs().split_at(app.inputs.count());
     app.test.destinations().into_iter().chain(model::sinks(history)).filter(move |destination| {
         let outputs = |trace: &Trace| trace.arrivals(destination).len();
         // Which input of an entity has an output can vary.
         if history.steps.exist() {
             let lacks_output = |input: usize| {
-                !history.inputs[history.entity_of(input)].iter().any(|trace| outputs(trace) > 0)
+                !history.inputs()[history.entity_of(input)].iter().any(|trace| outputs(trace) > 0)
             };
-            return (0..history.inputs.len()).any(|input| {
+            return (0..history.inputs().len()).any(|input| {
                 lacks_output(input) && (pass == Pass::First || !lacks_output(input % first.len()))
             });
         }
         if history.is_fixed || pass == Pass::First {
-            return history.inputs.iter().any(|trace| outputs(trace) == 0);
+            return history.inputs().iter().any(|trace| outputs(trace) == 0);
         }
         later.iter().zip(first.iter().cycle()).any(|(new, old)| outputs(new) < outputs(old))
     })
@@ -223,9 +223,9 @@ fn may_be_scheduled(app: &App<'_>, pass: Pass) -> bool {
     let lacks_output = incomplete_destinations(app, pass).any(|destination| {
         !destination.topic().is_some_and(|topic| Rule::DeadLetterName.matches(topic))
     });
-    let mut tables = history.inputs.last().into_iter().flat_map(|last| &last.rows);
+    let mut tables = history.inputs().last().into_iter().flat_map(|last| &last.rows);
     let awaits_cleanup = tables
-        .any(|(table, rows)| !rows.seen.is_empty() && history.inputs[0].has_deleted_row(table));
+        .any(|(table, rows)| !rows.seen.is_empty() && history.inputs()[0].has_deleted_row(table));
     match pass {
         Pass::First => lacks_output || app.test.has_dependencies(),
         Pass::Second => lacks_output || awaits_cleanup || !is_working(app),
@@ -236,7 +236,7 @@ fn may_be_scheduled(app: &App<'_>, pass: Pass) -> bool {
 /// Returns how often an instance that had fetched has exited since the last output or commit.
 fn exits_without_progress(app: &App<'_>) -> u32 {
     let history = &app.history;
-    let outputs = history.inputs.iter().flat_map(Trace::outputs).map(|record| record.at);
+    let outputs = history.inputs().iter().flat_map(Trace::outputs).map(|record| record.at);
     let progress = outputs.chain(history.commits.last().map(|commit| commit.at)).max();
     let exits = history.events.iter().filter(|event| {
         matches!(event.kind, EventKind::Exited(_))
@@ -265,8 +265,8 @@ fn is_working(App { test, history, .. }: &App<'_>) -> bool {
     if !history.checks.is_empty() {
         return history.check_failure().is_none();
     }
-    let has_written = history.inputs.iter().any(|trace| has_output(test, trace))
-        || (history.is_fixed && !history.updates.is_empty())
+    let has_written = history.inputs().iter().any(|trace| has_output(test, trace))
+        || (history.is_fixed && !history.updates().is_empty())
         || (test.queries_table("records") && !history.batches.is_empty())
         || history.calls_since_first_input().any(Call::has_effect);
     has_written && !awaits_topics(test, history)
@@ -276,7 +276,7 @@ fn is_finished(app: &mut App<'_>, pass: Pass) -> Result<bool, Stall> {
     let App { test, history, .. } = &*app;
     if exits_without_progress(app) > MAX_FAILED_STARTS {
         return Err(Stall::KeepsExiting);
-    } else if history.inputs.iter().all(|trace| trace.failure().is_some()) {
+    } else if history.inputs().iter().all(|trace| trace.failure().is_some()) {
         return Err(Stall::NoProgress);
     }
     let timing = Timing { gap: longest_gap(history), ..Timing::default() };
@@ -290,7 +290,7 @@ fn is_finished(app: &mut App<'_>, pass: Pass) -> Result<bool, Stall> {
     // Outputs without tokens will not get any by waiting.
     let is_opaque = !(history.rest_failure().is_some()
         || is_working(app)
-        || history.updates.is_empty()
+        || history.updates().is_empty()
         || app.has_sink());
     if app.clock.idle() >= limits.long * if is_opaque { 1 } else { 4 }
         && is_committed(app)
@@ -347,12 +347,12 @@ fn hint(app: &App<'_>) -> Option<Hint> {
     {
         return Some(Hint::AwaitsCommit(process.into()));
     }
-    let done = history.inputs.iter().filter(|trace| has_output(test, trace)).count();
-    let elapsed = app.now().since(history.inputs.first()?.written);
+    let done = history.inputs().iter().filter(|trace| has_output(test, trace)).count();
+    let elapsed = app.now().since(history.inputs().first()?.written);
     let is_slow = elapsed > SLOW_AFTER
         && clock.idle() < elapsed / 2
         && history.passes.is_empty()
-        && (2..history.inputs.len() / 2).contains(&done);
+        && (2..history.inputs().len() / 2).contains(&done);
     let done = u128::try_from(done).ok()?;
     is_slow.then(|| Hint::Slow(done * 60_000 / elapsed.as_millis()))
 }

@@ -43,7 +43,7 @@ pub struct Progress {
 }
 
 fn count_writes(history: &History, input: usize) -> usize {
-    let trace = &history.inputs[input];
+    let trace = &history.inputs()[input];
     let calls = history.calls_of(input).filter(|call| call.has_effect());
     trace.outputs().count() + trace.row_times().count() + calls.count()
 }
@@ -106,7 +106,7 @@ impl App<'_> {
 
     pub fn measure_progress(&mut self) {
         let mut steps = 0;
-        for (input, trace) in self.history.inputs.iter().enumerate() {
+        for (input, trace) in self.history.inputs().iter().enumerate() {
             // The work time of a load allows for repetitions.
             let is_load = self.work_time.is_some_and(|time| input >= time.first_input);
             let extra_writes = if is_load { 0 } else { EXTRA_WRITES };
@@ -150,14 +150,14 @@ impl App<'_> {
     }
 
     pub fn has_fetched(&self, instance: &str) -> bool {
-        let mut fetches = self.history.inputs.iter().rev().flat_map(|trace| &trace.fetches);
+        let mut fetches = self.history.inputs().iter().rev().flat_map(|trace| &trace.fetches);
         fetches.any(|fetch| *fetch.by == *instance)
     }
 
     /// Returns whether a process fetches only when the end offsets show records, as Spark does.
     fn fetches_on_demand(&self, process: &str) -> bool {
         let normal = self.normal();
-        let first_input = normal.inputs.first().map_or(Instant::FAR, |trace| trace.written);
+        let first_input = normal.inputs().first().map_or(Instant::FAR, |trace| trace.written);
         let mut starts = clients_of(normal, process).flat_map(|client| &client.starts);
         let mut instances = self.supervisor.of_process(process);
         !starts
@@ -171,7 +171,7 @@ impl App<'_> {
         let Some(lookups) = self.status.cluster.lookups.get(instance.name()) else { return false };
         if !self.fetches_on_demand(instance.process()) {
             return false;
-        } else if !self.normal().inputs.is_empty() {
+        } else if !self.normal().inputs().is_empty() {
             return self.now() >= lookups.first + LOOKUP_TIME;
         }
         let is_polling = lookups.last >= lookups.first + POLLING_TIME;
@@ -198,7 +198,7 @@ impl App<'_> {
         }
         // A server may create all its clients at its first request.
         let connects_late = is_listening
-            && normal.inputs.first().is_some_and(|first| {
+            && normal.inputs().first().is_some_and(|first| {
                 clients_of(normal, process).all(|client| client.connected >= first.written)
             });
         let is_only_reader = test.transport == Transport::Kafka && test.processes.len() == 1;
@@ -208,7 +208,7 @@ impl App<'_> {
         // In a saga, a server may begin to read its replies only after it has opened its port.
         if test.has_steps()
             && test.processes.len() > 1
-            && normal.inputs.is_empty()
+            && normal.inputs().is_empty()
             && !instance.was_idle
         {
             return false;
@@ -299,7 +299,7 @@ impl App<'_> {
     /// partitions. It has no reason to reach the end, whatever offsets it commits there.
     fn is_occasional(&self, reader: &Reader) -> bool {
         let normal = self.normal();
-        let Some(last_input) = normal.inputs.last() else { return false };
+        let Some(last_input) = normal.inputs().last() else { return false };
         let Some(produced) = last_request(normal, reader, Api::Produce) else { return false };
         let has_stopped = last_request(normal, reader, Api::Fetch)
             .is_none_or(|fetched| fetched < produced.min(last_input.written));
@@ -325,7 +325,7 @@ impl App<'_> {
             .collect();
         for reader in occasional {
             debug!(?reader, "the process only reads its own topic back");
-            self.history.offsets.remove(&reader);
+            self.history.observed.offsets.remove(&reader);
         }
     }
 
@@ -339,7 +339,7 @@ impl App<'_> {
             return is_at_end;
         }
         // It never asks for the end offset, and after a restart it may have nothing to fetch.
-        let last = history.inputs.iter().rfind(|trace| {
+        let last = history.inputs().iter().rfind(|trace| {
             trace
                 .records
                 .iter()
@@ -369,7 +369,7 @@ impl App<'_> {
 
     /// Returns whether any record is not committed, or the last accepted input has no output.
     pub fn has_work(&self) -> bool {
-        let last = self.history.inputs.last();
+        let last = self.history.inputs().last();
         self.unread(true).is_some()
             || last.is_some_and(|trace| trace.is_accepted() && !has_output(self.test, trace))
     }

@@ -10,7 +10,7 @@ use super::app::App;
 use super::downtime::{Change, Downtime};
 use crate::baseline::Baseline;
 use crate::fault::{Fault, RecordFault};
-use crate::history::{ExtraKind, ExtraRecord, Partition};
+use crate::history::{ExtraKind, ExtraRecord, Observation, Partition};
 use crate::inputs::{BatchFormat, Defect, Input, MAX_PADDED_BYTES, RecordKind};
 use crate::plan::Obstacle;
 use crate::trial::error::Fatal;
@@ -174,7 +174,13 @@ impl App<'_> {
                 && self.inputs.moves_to_added_partition(number)
             {
                 input.partition.clone_from(added);
-                self.history.inputs[number].partition.clone_from(added);
+                let trace = &self.history.inputs()[number];
+                self.history.observe(Observation::StepSent {
+                    input: number,
+                    at: trace.written,
+                    key: trace.key.clone(),
+                    partition: added.clone(),
+                });
             }
             let round = &mut self.records.round;
             round.unwritten.clear();
@@ -202,7 +208,7 @@ impl App<'_> {
     /// Records what is not an ordinary input. A cluster adds the offsets.
     fn add_extra_records(&mut self, records: &[Input]) {
         let at = self.now();
-        self.history.extra_records.extend(records.iter().filter_map(|record| {
+        self.history.observed.extra_records.extend(records.iter().filter_map(|record| {
             let kind = match record.kind {
                 RecordKind::Regular | RecordKind::Superseded => return None,
                 RecordKind::Aborted => ExtraKind::Aborted(record.number?),

@@ -17,13 +17,13 @@ pub fn recovery_time(
 ) -> Option<Duration> {
     let handled = |input: usize| handled_at(baseline, history, input);
     // A later step may wait for the test itself.
-    let inputs = (first..history.inputs.len()).filter(|input| {
-        history.entity_of(*input).start == *input || history.inputs[*input].written < ended
+    let inputs = (first..history.inputs().len()).filter(|input| {
+        history.entity_of(*input).start == *input || history.inputs()[*input].written < ended
     });
     let next = (inputs.clone())
-        .find(|input| history.inputs[*input].written >= ended && handled(*input).is_some());
-    let last_written = next.map_or(ended, |input| history.inputs[input].written);
-    let due = inputs.take_while(|input| history.inputs[*input].written <= last_written);
+        .find(|input| history.inputs()[*input].written >= ended && handled(*input).is_some());
+    let last_written = next.map_or(ended, |input| history.inputs()[input].written);
+    let due = inputs.take_while(|input| history.inputs()[*input].written <= last_written);
     // The fault that adds a partition lasts until the application has found it.
     let mut additions = history.added_partitions.values().copied();
     let since = additions.find(|at| *at >= history.round_start(ended)).unwrap_or(ended);
@@ -33,7 +33,7 @@ pub fn recovery_time(
 /// Returns when an input had its first write. If that is not seen when it happens, or waits for
 /// later inputs, returns when the application last received the input.
 fn handled_at(baseline: &Baseline, history: &History, input: usize) -> Option<Instant> {
-    let trace = &history.inputs[input];
+    let trace = &history.inputs()[input];
     let calls = history.calls_of(input).filter(|call| call.has_effect()).map(|call| call.at);
     let written = trace.outputs().map(|record| record.at).chain(calls).min();
     let received = match trace.submission {
@@ -53,9 +53,9 @@ mod tests {
     #[test]
     fn the_time_to_find_an_added_partition_counts() {
         let mut app = Builder::new();
-        let partition = app.inputs(4).history.inputs[0].partition.clone();
+        let partition = app.inputs(4).history.inputs()[0].partition.clone();
         let at = app.history.active;
-        app.history.added_partitions.insert(partition, at);
+        app.history.observed.added_partitions.insert(partition, at);
         let ended = app.wait(300_000).history.active;
         let time = recovery_time(&copier(), &app.handle(0..4).history, 0, ended);
         assert_eq!(time.unwrap().as_secs(), 300);

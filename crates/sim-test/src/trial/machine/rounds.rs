@@ -128,7 +128,7 @@ impl<'a> Rounds<'a> {
         app.work_time = None;
         app.records.begin_round();
         self.round.started_at = app.now();
-        app.history.round_starts.push(self.round.started_at);
+        app.history.observed.round_starts.push(self.round.started_at);
         self.working_since = app.clock.start_wait();
         self.has_expired_again = false;
         self.enter(Phase::Starting);
@@ -153,7 +153,7 @@ impl<'a> Rounds<'a> {
             return Ok(());
         };
         self.end_round(app, false);
-        let next = new_round(job, app.history.inputs.len());
+        let next = new_round(job, app.history.inputs().len());
         self.finished.push(std::mem::replace(&mut self.round, next));
         self.begin_round(app)
     }
@@ -202,7 +202,7 @@ impl<'a> Rounds<'a> {
             // A fault may also fire later, and everything else then waits for it.
             _ if self.faults.is_active() => None,
             Phase::Recovering => app.has_recovered().then(|| {
-                self.round.inputs.end = app.history.inputs.len();
+                self.round.inputs.end = app.history.inputs().len();
                 Phase::WritingTail(self.large_bursts(app, self.tail(app), QUICK_INTERVAL))
             }),
             Phase::WritingTail(bursts) if app.history.is_fixed => {
@@ -264,7 +264,7 @@ impl<'a> Rounds<'a> {
         self.state.rounds += 1;
         self.state.have_leaders_moved |=
             self.faults.fired().any(|fault| fault.action.moves_leaders());
-        let inputs = self.round.inputs.start..app.history.inputs.len();
+        let inputs = self.round.inputs.start..app.history.inputs().len();
         let has_held = judgment.violations(claims).is_empty()
             && !judgment.is_unknown(claims)
             && ExtraSuccess::all(self.baseline, &app.history, inputs).is_empty();
@@ -277,7 +277,7 @@ impl<'a> Rounds<'a> {
 
     /// Returns whether another round would mean what it means in a trial of its own.
     fn can_continue(&self, app: &App<'_>) -> bool {
-        let inputs = &app.history.inputs;
+        let inputs = app.history.inputs();
         let is_rejecting = inputs.last().is_some_and(|last| last.failure().is_some())
             && !app.history.steps.have_copies()
             && self.baseline.has_output(inputs.len() - 1);
@@ -299,7 +299,7 @@ impl<'a> Rounds<'a> {
     /// Returns the number of inputs that follow the recovery.
     fn tail(&self, app: &App<'_>) -> usize {
         let inputs = app.inputs;
-        let rest = inputs.count().saturating_sub(app.history.inputs.len());
+        let rest = inputs.count().saturating_sub(app.history.inputs().len());
         if !self.baseline.can_repeat {
             return rest;
         }
@@ -311,7 +311,7 @@ impl<'a> Rounds<'a> {
         }
         // A whole pass tells a loss at the end of a load from a stock that has run out.
         let is_quick = inputs_in(MAX_TAIL_WORK, self.baseline.timing.per_input) >= inputs.count();
-        if app.is_loaded() && is_quick && app.history.inputs.len() > inputs.count() {
+        if app.is_loaded() && is_quick && app.history.inputs().len() > inputs.count() {
             return inputs.count();
         }
         let tail = self.inputs_for_all_partitions(app).max(MIN_TAIL);
@@ -324,7 +324,7 @@ impl<'a> Rounds<'a> {
 
     /// Returns how many inputs give one to each partition, if possible one with an output.
     fn inputs_for_all_partitions(&self, app: &App<'_>) -> usize {
-        let written = app.history.inputs.len();
+        let written = app.history.inputs().len();
         let mut have_output = BTreeMap::new();
         let mut needed = 0;
         for input in written..written + app.inputs.count() {
@@ -393,7 +393,7 @@ impl<'a> Rounds<'a> {
         if is_retrying && app.now().since(self.round.started_at) < Limits::REAL_WAIT {
             self.working_since = app.clock.start_wait();
         }
-        let written = app.history.inputs.len() - self.round.inputs.start;
+        let written = app.history.inputs().len() - self.round.inputs.start;
         let work = self.baseline.timing.per_input * u32::try_from(written).unwrap_or(0);
         let expected = self.round.job.case.duration(self.baseline) + work + app.limits.start;
         let allowance = if app.is_simulated() { Limits::REAL_WAIT } else { Duration::ZERO };
@@ -411,7 +411,7 @@ fn last_drain(app: &App<'_>) -> Phase {
 /// Reads the sink between the end of an instance and the restart. That tells which of the two does
 /// the damage.
 fn check_before_restart(app: &mut App<'_>) {
-    if !app.has_sink() || app.history.inputs.is_empty() {
+    if !app.has_sink() || app.history.inputs().is_empty() {
         return;
     }
     let last_check = app.history.checks.last().map(|check| check.started);

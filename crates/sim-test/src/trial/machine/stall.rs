@@ -110,15 +110,15 @@ impl App<'_> {
         });
         let exit = ReasonId::KeepsExiting.with(last.unwrap_or_default());
         let reason = evidence.unsupported_protocol().unwrap_or(exit);
-        let has_read = self.history.inputs.iter().any(|trace| !trace.fetches.is_empty());
+        let has_read = self.history.inputs().iter().any(|trace| !trace.fetches.is_empty());
         let when = if has_read { "finishes" } else { "reads" };
         reason.prefixed(&format!("the application keeps exiting before it {when} a record: "))
     }
 
     fn stall_reason(&self, evidence: &Evidence) -> UndecidedReason {
         let App { test, history, .. } = self;
-        let done = history.inputs.iter().filter(|trace| has_output(test, trace)).count();
-        let rejected = history.inputs.iter().filter_map(|trace| trace.failure());
+        let done = history.inputs().iter().filter(|trace| has_output(test, trace)).count();
+        let rejected = history.inputs().iter().filter_map(|trace| trace.failure());
         if test.transport.needs_server() && history.server.is_none() {
             let ports = list(&evidence.observations.ports);
             let others = if ports.is_empty() { ports } else { format!("; it listens on {ports}") };
@@ -130,7 +130,7 @@ impl App<'_> {
             history.steps.first_event(StepResult::Failed).filter(|_| self.baseline.is_none())
         {
             ReasonId::StepFailed.with(&event.text)
-        } else if !history.inputs.iter().any(Trace::is_accepted)
+        } else if !history.inputs().iter().any(Trace::is_accepted)
             && let Some(reason) = rejected.min()
         {
             ReasonId::NoInputAccepted.with(self.explain_rejection(reason))
@@ -166,16 +166,16 @@ impl App<'_> {
                 .with(format!("{process} is a member of a group, and has not committed an offset"))
         } else if (done == 0 || awaits_topics(test, history)) && !test.has_sink() {
             self.explain_no_output(evidence)
-        } else if done == history.inputs.len() || (done == 0 && !history.checks.is_empty()) {
+        } else if done == history.inputs().len() || (done == 0 && !history.checks.is_empty()) {
             ReasonId::UncommittedInputs.with("the application had not committed all inputs")
         } else if history.offsets.is_empty() {
             ReasonId::UnprovenLoss.with(format!(
                 "{done} of {} inputs have an output; the application commits no offsets and \
                  delivered no later input, so a loss cannot be proven",
-                history.inputs.len()
+                history.inputs().len()
             ))
         } else {
-            let all = history.inputs.len();
+            let all = history.inputs().len();
             ReasonId::UncommittedInputs.with(format!(
                 "{done} of {all} inputs have an output, and no commit has passed the others"
             ))

@@ -265,7 +265,7 @@ impl<'a> App<'a> {
         let is_upgraded = self.history.is_upgraded(&id);
         self.actions.push(Action::Start { instance: id.clone(), number, is_upgraded });
         self.add_event(&id, EventKind::Started);
-        self.history.joined = self.now();
+        self.history.observed.joined = self.now();
         self.clock.refine();
         if self.supervisor.failed_starts == 0 {
             self.clock.restart_idle_time();
@@ -482,7 +482,7 @@ impl<'a> App<'a> {
             let chooses_port = instance.port?.is_own_choice;
             Some(ServerRole { process: instance.id.process().into(), chooses_port })
         });
-        self.history.server = roles
+        self.history.observed.server = roles
             .filter(|role| self.wrong_servers.iter().all(|wrong| wrong.process != role.process))
             .min_by_key(|role| (!self.test.is_named_server(&role.process), role.chooses_port))
             .inspect(|role| debug!(role.process, "the inputs go to this process"));

@@ -31,7 +31,7 @@ impl Revision {
             read_at: app.read_at(),
             readers: history.offsets.len(),
             offsets: history.offsets.values().flatten().map(|(_, offset)| offset).sum(),
-            updates: history.updates.len(),
+            updates: history.updates().len(),
             unreadable: history.unreadable.len(),
             has_unreadable_records: history.has_unreadable_records,
         }
@@ -63,12 +63,12 @@ pub struct Unfinished {
 impl Unfinished {
     pub fn new(baseline: &Baseline, first: usize) -> Unfinished {
         let normal = &baseline.history;
-        let commits_all = (0..normal.inputs.len()).rev().all(|input| normal.is_passed(input));
+        let commits_all = (0..normal.inputs().len()).rev().all(|input| normal.is_passed(input));
         Unfinished { first, commits_all, ..Unfinished::default() }
     }
 
     pub const fn on_fault(&mut self, history: &History) {
-        self.first_undisturbed = history.inputs.len();
+        self.first_undisturbed = history.inputs().len();
     }
 
     /// Judges the inputs again if anything has changed.
@@ -79,7 +79,7 @@ impl Unfinished {
             return;
         }
         self.revision = revision;
-        self.judgment = self.judge.judge(baseline, history, self.first, history.inputs.len());
+        self.judgment = self.judge.judge(baseline, history, self.first, history.inputs().len());
         self.waiting.clear();
         self.stuck.clear();
         self.is_blocked = false;
@@ -91,7 +91,7 @@ impl Unfinished {
         let mut working = BTreeSet::new();
         for (index, delivery) in self.judgment.results.iter().enumerate().rev() {
             let input = self.first + index;
-            let trace = &history.inputs[input];
+            let trace = &history.inputs()[input];
             let Delivery::NotJudged(reason) = *delivery else {
                 if expects_commits && is_fetched_again(trace) && is_uncommitted(history, input) {
                     self.is_repeating = true;
@@ -126,7 +126,7 @@ impl Unfinished {
         reason: Reason,
     ) -> bool {
         let normal = &baseline.history;
-        let trace = &history.inputs[input];
+        let trace = &history.inputs()[input];
         let is_unsent =
             history.steps.exist() && trace.submission.is_none() && trace.records.is_empty();
         if reason == Reason::Aborted || is_unsent {
@@ -172,14 +172,14 @@ fn is_fetched_again(trace: &Trace) -> bool {
 
 /// Returns whether the first record of an input has a reader that has not committed past it.
 fn is_uncommitted(history: &History, input: usize) -> bool {
-    history.inputs[input].records.first().is_some_and(|record| {
+    history.inputs()[input].records.first().is_some_and(|record| {
         history.committed(&record.partition).iter().any(|reader| reader.offset <= record.offset)
     })
 }
 
 /// Returns whether no instance has received an input in a topic, or has moved past it.
 fn is_unfetched(history: &History, input: usize) -> bool {
-    let trace = &history.inputs[input];
+    let trace = &history.inputs()[input];
     let Some(record) = trace.records.first() else { return false };
     let mut positions =
         history.clients.values().filter_map(|client| client.positions.get(&record.partition));

@@ -138,7 +138,7 @@ impl<'a> Watchdog<'a> {
             !missing.iter().any(|input| waits.has_waited(*input, *at))
         };
         if is_explained {
-            app.history.doubt = None;
+            app.history.observed.doubt = None;
         }
     }
 
@@ -159,7 +159,7 @@ impl<'a> Watchdog<'a> {
         }
         let interval = app.clock.resolution().max(Duration::from_secs(1)) / 2;
         self.next_poll = app.now() + interval.max(app.scan_interval());
-        if !app.history.inputs.is_empty() {
+        if !app.history.inputs().is_empty() {
             app.read_sink();
         }
         if app.may_be_working() {
@@ -207,7 +207,7 @@ impl<'a> Watchdog<'a> {
         let cannot_skip = unskipped >= real_wait(app) + JUDGING_TIME
             && app.clock.skipped(app.clock.stalled_since()) < app.clock.stalled() / 2;
         if !is_over && app.is_simulated() && cannot_skip {
-            app.history.doubt = Some(Doubt::NoSkipping(unskipped));
+            app.history.observed.doubt = Some(Doubt::NoSkipping(unskipped));
             return Err(Stall::NoProgress);
         } else if !is_over || (is_outside && unskipped < real_wait(app)) {
             return Ok(());
@@ -218,8 +218,8 @@ impl<'a> Watchdog<'a> {
         debug!(?waited, stuck = self.unfinished.stuck.len(), "the application has hung");
         if claims_progress(app) {
             match self.prove_hang(app) {
-                Ok(hang) => app.history.hang = Some(hang),
-                Err(doubt) => app.history.doubt = Some(doubt),
+                Ok(hang) => app.history.observed.hang = Some(hang),
+                Err(doubt) => app.history.observed.doubt = Some(doubt),
             }
         }
         self.hang = Some(Restart { at: app.now(), missing: self.unfinished.missing_inputs() });
@@ -235,7 +235,7 @@ impl<'a> Watchdog<'a> {
             return Err(Doubt::OutsideServer(waited));
         }
         let first = self.unfinished.stuck.first().filter(|_| app.status.cluster.is_healthy);
-        let trace = &history.inputs[*first.ok_or(Doubt::Unfinished(waited))?];
+        let trace = &history.inputs()[*first.ok_or(Doubt::Unfinished(waited))?];
         let unread = trace.records.iter().find(|record| {
             history.is_read(&record.partition.topic) && !history.is_record_passed(record)
         });
@@ -253,7 +253,7 @@ impl<'a> Watchdog<'a> {
         debug!(unread = ?app.unread(false), "the application makes no progress");
         // Another restart cannot help if the last one already followed all inputs.
         let is_hopeless =
-            self.has_restarted || app.history.restarted_after == app.history.inputs.len().max(1);
+            self.has_restarted || app.history.restarted_after == app.history.inputs().len().max(1);
         self.has_restarted = true;
         if is_hopeless {
             return Err(self.give_up(app));
@@ -265,9 +265,9 @@ impl<'a> Watchdog<'a> {
 
     fn give_up(&self, app: &mut App<'_>) -> Stall {
         if app.known_idle().is_some() {
-            app.settled = app.history.inputs.len();
+            app.settled = app.history.inputs().len();
         }
-        let queue = (0..app.history.inputs.len())
+        let queue = (0..app.history.inputs().len())
             .filter(|input| !missing(self.baseline, &app.history, *input).is_empty())
             .find_map(|input| extra_tables(self.baseline, &app.history, input).next());
         queue.cloned().map_or(Stall::NoProgress, Stall::Queued)

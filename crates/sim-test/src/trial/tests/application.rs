@@ -145,7 +145,7 @@ impl Broker {
             Operation::WatchEnd => {
                 let times = LookupTimes { first: self.now, last: self.now };
                 self.status.lookups.entry(name).or_insert(times).last = self.now;
-                return by.batch.end < history.inputs.len();
+                return by.batch.end < history.inputs().len();
             }
             Operation::Poll(most) => return self.fetch(history, by, most),
             Operation::Produce => self.produce(history, by),
@@ -157,7 +157,7 @@ impl Broker {
             }
             Operation::ReadBack => {
                 let end = history.logs.get(&partition("invoices")).map_or(0, |log| log.end);
-                history.offsets.insert(reader(&by.id, "invoices"), [(0, end)].into());
+                history.observed.offsets.insert(reader(&by.id, "invoices"), [(0, end)].into());
             }
             Operation::Begin => _ = self.transactions.insert(name, Transaction::default()),
             Operation::SendOffsets => {
@@ -177,42 +177,46 @@ impl Broker {
         let Some(api) = operation.api() else { return };
         let topic = if matches!(operation, Operation::Poll(_)) { "orders" } else { "invoices" };
         let topic = matches!(api, Api::Fetch | Api::Produce).then(|| topic.into());
-        history.requests.insert(RequestKind { process: by.process().into(), api, topic }, self.now);
+        history
+            .observed
+            .requests
+            .insert(RequestKind { process: by.process().into(), api, topic }, self.now);
         let client = Client { connected: self.now, ..Client::default() };
-        let client = history.clients.entry(by.clone()).or_insert(client);
+        let client = history.observed.clients.entry(by.clone()).or_insert(client);
         client.has_started |= api == Api::Fetch;
         client.last_requests.insert(api, self.now);
     }
 
     fn fetch(&self, history: &mut History, by: &mut Process, most: usize) -> bool {
         let offset = by.batch.end.try_into().unwrap();
-        let client = history.clients.get_mut(&*by.id).unwrap();
+        let client = history.observed.clients.get_mut(&*by.id).unwrap();
         let start = Start { at: self.now, offset, is_at_end: false };
         client.starts.entry(partition("orders")).or_insert(start);
         client.last_fetches.insert(partition("orders"), self.now);
         client.positions.insert(partition("orders"), offset);
-        by.batch = by.batch.end..history.inputs.len().min(by.batch.end + most);
+        by.batch = by.batch.end..history.inputs().len().min(by.batch.end + most);
         let fetch = Fetch { at: self.now, by: by.id.clone(), topic: "orders".into() };
         for input in by.batch.clone() {
-            history.inputs[input].fetches.push(fetch.clone());
-            history.active = self.now;
+            history.inputs_mut()[input].fetches.push(fetch.clone());
+            history.observed.active = self.now;
         }
         !by.batch.is_empty()
     }
 
     pub fn append(&self, history: &mut History, topic: &str, inputs: Range<usize>) {
-        let log = history.observed.logs.entry(partition(topic)).or_default();
         for input in inputs {
-            history.inputs[input].records.push(Record {
+            let log = history.observed.logs.entry(partition(topic)).or_default();
+            let offset = log.end;
+            log.end += 1;
+            log.has_tokens = true;
+            history.inputs_mut()[input].records.push(Record {
                 at: self.now,
                 partition: partition(topic),
-                offset: log.end,
+                offset,
                 content: 0,
                 key: Some(0),
                 fields: None,
             });
-            log.end += 1;
-            log.has_tokens = true;
             history.observed.active = self.now;
         }
     }
@@ -220,7 +224,8 @@ impl Broker {
     fn produce(&mut self, history: &mut History, by: &Process) {
         let name = by.id.name();
         for input in by.batch.clone() {
-            history.inputs[input].batches.push(history.observed.batches.len());
+            let batch = history.batches.len();
+            history.inputs_mut()[input].batches.push(batch);
         }
         history.observed.batches.push(Batch {
             at: self.now,
@@ -245,9 +250,9 @@ impl Broker {
     fn commit(&mut self, history: &mut History, by: &Instance, position: usize) {
         self.committed = position;
         let offset = position.try_into().unwrap();
-        history.offsets.insert(reader(by, "orders"), [(0, offset)].into());
-        history.active = self.now;
-        history.commits.push(Commit {
+        history.observed.offsets.insert(reader(by, "orders"), [(0, offset)].into());
+        history.observed.active = self.now;
+        history.observed.commits.push(Commit {
             at: self.now,
             by: by.clone(),
             group: "group".into(),

@@ -17,7 +17,7 @@ fn an_application_that_exits_is_not_started_again() {
 #[test]
 fn an_application_that_only_retries_gets_no_inputs() {
     let run = discover(Model { start: &[], cycle: &[FailToJoin, Sleep(500)], ..CORRECT });
-    assert!(run.history.inputs.is_empty() && run.end != Ending::Settled);
+    assert!(run.history.inputs().is_empty() && run.end != Ending::Settled);
     assert!(run.ended < Instant::ZERO + Duration::from_secs(32));
 }
 

@@ -26,7 +26,7 @@ fn time_of(history: &History, action: Action) -> Instant {
 fn count_waiting(history: &History, at: Instant) -> usize {
     let is_waiting =
         |trace: &&Trace| trace.written <= at && trace.outputs().all(|record| record.at > at);
-    history.inputs.iter().filter(is_waiting).count()
+    history.inputs().iter().filter(is_waiting).count()
 }
 
 #[test]
@@ -35,8 +35,8 @@ fn steady_input_has_no_gap_until_the_application_has_recovered() {
     let outcome = simulated().run(CORRECT, &[&[steady(3), kill]]);
     outcome.assert_held();
     let history = &outcome.trial.history;
-    assert_eq!(time_of(history, Kill).since(history.inputs[0].written).as_secs(), 3);
-    let gaps = history.inputs.windows(2).map(|pair| pair[1].written.since(pair[0].written));
+    assert_eq!(time_of(history, Kill).since(history.inputs()[0].written).as_secs(), 3);
+    let gaps = history.inputs().windows(2).map(|pair| pair[1].written.since(pair[0].written));
     assert!(gaps.max().unwrap() < Duration::from_millis(500));
     // The replacement waits for the session of its predecessor.
     assert_eq!(outcome.trial.rounds[0].recovery.unwrap().as_secs(), 45);

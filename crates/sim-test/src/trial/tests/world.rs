@@ -147,7 +147,8 @@ impl<'a> World<'a> {
         }
         self.broker.now = now;
         let members = self.stopped.iter().filter(|(_, at)| now < **at + SESSION_TIMEOUT);
-        self.trial.history_mut().stopped_members = members.map(|(id, _)| id.clone()).collect();
+        self.trial.history_mut().observed.stopped_members =
+            members.map(|(id, _)| id.clone()).collect();
         self.broker.transactions.retain(|id, _| {
             self.stopped.get(&**id).is_none_or(|at| now < *at + TRANSACTION_TIMEOUT)
         });
@@ -156,7 +157,7 @@ impl<'a> World<'a> {
     /// The sink has what the output topic has.
     fn read_sink(&mut self) -> Snapshot {
         self.cost.reads += 1;
-        let inputs = self.trial.history().inputs.iter().enumerate();
+        let inputs = self.trial.history().inputs().iter().enumerate();
         let rows = inputs.flat_map(|(input, trace)| trace.outputs().map(move |_| input));
         Snapshot { rows: rows.collect(), ..Snapshot::default() }
     }
@@ -193,7 +194,8 @@ impl<'a> World<'a> {
             }
         }
         let open = self.broker.transactions.values();
-        history.unreadable = open.flat_map(|transaction| transaction.inputs.clone()).collect();
+        history.observed.unreadable =
+            open.flat_map(|transaction| transaction.inputs.clone()).collect();
         exits
     }
 
@@ -291,13 +293,13 @@ impl<'a> World<'a> {
     fn send(&mut self, count: usize) {
         let server = self.trial.servers().pop();
         let history = self.trial.history_mut();
-        let inputs = history.inputs.len() - count..history.inputs.len();
+        let inputs = history.inputs().len() - count..history.inputs().len();
         let Some(server) = server else { return self.broker.append(history, "orders", inputs) };
         let mut submission = Submission::Failed("got status 404".into());
         if server.instance.process() == "api" {
             submission = Submission::Accepted { at: self.broker.now, by: None };
             self.broker.append(history, "invoices", inputs.clone());
         }
-        inputs.for_each(|input| history.inputs[input].submission = Some(submission.clone()));
+        inputs.for_each(|input| history.inputs_mut()[input].submission = Some(submission.clone()));
     }
 }

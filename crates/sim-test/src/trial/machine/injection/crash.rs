@@ -33,6 +33,6 @@ impl Injection {
             Some(dependency) => app.actions.push(Action::CrashStore { dependency }),
             None => self.miss = Some(Miss::NoChange),
         }
-        app.history.events[self.event].at = app.now();
+        app.history.observed.events[self.event].at = app.now();
     }
 }

@@ -380,7 +380,7 @@ impl Injection {
         });
         let Some(instance) = found.map(|found| found.id.clone()) else { return false };
         let at = app.now();
-        let event = &mut app.history.events[self.event];
+        let event = &mut app.history.observed.events[self.event];
         event.instance = instance.clone();
         event.at = at;
         self.victim = Some(Victim { instance, at });
@@ -400,7 +400,7 @@ impl Injection {
             return false;
         }
         self.planned.seconds = Some(app.now().since(self.since).as_secs());
-        app.history.events[self.event].kind = EventKind::Fault(self.planned.clone());
+        app.history.observed.events[self.event].kind = EventKind::Fault(self.planned.clone());
         true
     }
 
@@ -427,7 +427,7 @@ impl Injection {
         if !self.fault.trigger.is_before() || self.kills_after_delay() || signal == Signal::SIGTERM
         {
             // The instance has run on since the rule fired.
-            let event = &mut app.history.events[self.event];
+            let event = &mut app.history.observed.events[self.event];
             event.at = event.at.max(app.clock.now());
         }
     }

@@ -57,14 +57,14 @@ pub struct Race {
 
 /// Returns the last calls that an instance has sent before it was delayed, the latest first.
 fn calls_before<'a>(history: &'a History, victim: &'a Victim) -> impl Iterator<Item = &'a Call> {
-    let recent = history.calls.iter().rev().take(RECENT_CALLS);
+    let recent = history.calls().iter().rev().take(RECENT_CALLS);
     recent.filter(|call| call.by == victim.instance && call.at <= victim.at).take(OWN_CALLS)
 }
 
 /// Returns whether another handler has changed what a delayed one has read.
 fn has_conflict(history: &History, victim: &Victim) -> bool {
     calls_before(history, victim).filter(|call| call.is_read()).take(1).any(|read| {
-        let mut recent = history.calls.iter().rev().take(RECENT_CALLS);
+        let mut recent = history.calls().iter().rev().take(RECENT_CALLS);
         recent.any(|write| {
             write.has_effect() && write.committed > Some(victim.at) && read.may_conflict_with(write)
         })
@@ -90,8 +90,8 @@ impl Race {
     }
 
     fn watch(&mut self, app: &App<'_>) {
-        if self.calls != app.history.calls.len() || self.active != app.history.active {
-            self.calls = app.history.calls.len();
+        if self.calls != app.history.calls().len() || self.active != app.history.active {
+            self.calls = app.history.calls().len();
             self.active = app.history.active;
             self.quiet_since = app.clock.start_wait();
         }

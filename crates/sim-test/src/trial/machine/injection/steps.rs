@@ -141,7 +141,7 @@ pub fn received_errors(
     since: Instant,
 ) -> Vec<Instant> {
     if let expected @ Some(Failure::Store(_)) = fault.effect.failure() {
-        let calls = history.calls.iter().filter(|call| *call.by == *instance);
+        let calls = history.calls().iter().filter(|call| *call.by == *instance);
         let mut times: Vec<Instant> = calls
             .filter_map(|call| call.failure.as_ref())
             .filter(|failure| failure.at >= since && Failure::of(&failure.error) == expected)

@@ -122,14 +122,14 @@ impl Backlog {
         }
         self.hold(app, "*", Api::Fetch);
         app.write(self.first_burst.min(left))?;
-        self.written.start = app.history.inputs.len();
+        self.written.start = app.history.inputs().len();
         Ok(Phase::Writing { unwritten: self.inputs })
     }
 
     fn write_at_once(&mut self, app: &mut App<'_>, count: usize) -> Result<(), Fatal> {
-        self.written.start = app.history.inputs.len();
+        self.written.start = app.history.inputs().len();
         app.write(count)?;
-        self.written.end = app.history.inputs.len();
+        self.written.end = app.history.inputs().len();
         app.allow_work(count);
         Ok(())
     }
@@ -142,7 +142,7 @@ impl Backlog {
         if app.status.is_sending {
             return Ok(None);
         } else if unwritten == 0 {
-            self.written.end = app.history.inputs.len();
+            self.written.end = app.history.inputs().len();
             self.release(app);
             return Ok(Some(Phase::AwaitingFetch));
         }
@@ -153,7 +153,7 @@ impl Backlog {
     }
 
     fn await_fetch(&mut self, app: &mut App<'_>) -> Option<Phase> {
-        let mut first = app.history.inputs[self.written.clone()].iter().take(self.first_burst);
+        let mut first = app.history.inputs()[self.written.clone()].iter().take(self.first_burst);
         if !first.any(is_received) && !app.clock.has_reached(self.since + FETCH_TIMEOUT) {
             return None;
         }
@@ -167,7 +167,7 @@ impl Backlog {
         let member = self.member_before_rebalance(app)?;
         let last = self.written.clone().next_back()?;
         let is_finished =
-            app.history.is_passed(last) || has_output(app.test, &app.history.inputs[last]);
+            app.history.is_passed(last) || has_output(app.test, &app.history.inputs()[last]);
         if !is_finished || self.refills == MAX_REFILLS {
             return None;
         }

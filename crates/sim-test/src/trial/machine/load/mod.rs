@@ -81,7 +81,8 @@ impl App<'_> {
         let per_input = self.baseline.map_or(Duration::ZERO, |baseline| baseline.timing.per_input);
         let needed = per_input * u32::try_from(inputs * 2).unwrap_or(u32::MAX);
         let length = self.work_time.map_or(needed, |time| time.length.max(needed));
-        let first_input = self.work_time.map_or(self.history.inputs.len(), |time| time.first_input);
+        let first_input =
+            self.work_time.map_or(self.history.inputs().len(), |time| time.first_input);
         self.work_time = Some(WorkTime { since: self.clock.start_wait(), length, first_input });
     }
 

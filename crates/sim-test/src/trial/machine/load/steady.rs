@@ -58,7 +58,7 @@ impl Steady {
         Steady {
             // A rerun must get the same bursts.
             rng: Rng::from_number(0),
-            first_input: app.history.inputs.len(),
+            first_input: app.history.inputs().len(),
             per_input: baseline.timing.per_input,
             max_burst: if works_in_batches(baseline) { MAX_BURST } else { 2 },
             dense_from: now + time.saturating_sub(DENSE_TIME).min(MAX_SPARSE_TIME),
@@ -67,7 +67,7 @@ impl Steady {
             next_burst: now,
             stage: FaultStage::Over,
             stage_since: now,
-            stage_input: app.history.inputs.len(),
+            stage_input: app.history.inputs().len(),
             recovered_at: None,
         }
     }
@@ -83,7 +83,7 @@ impl Steady {
         if stage != self.stage {
             self.stage = stage;
             self.stage_since = app.now();
-            self.stage_input = app.history.inputs.len();
+            self.stage_input = app.history.inputs().len();
             self.recovered_at = None;
         }
         if left == 0 || (self.has_lasted && self.is_stage_over(app)) {
@@ -104,7 +104,8 @@ impl Steady {
             FaultStage::Awaited | FaultStage::Active => is_late,
             FaultStage::Over if self.stage_since < self.until => true,
             FaultStage::Over => {
-                if is_running(app) && app.history.inputs[self.stage_input..].iter().any(is_received)
+                if is_running(app)
+                    && app.history.inputs()[self.stage_input..].iter().any(is_received)
                 {
                     self.recovered_at.get_or_insert(app.now());
                 }
@@ -127,7 +128,7 @@ impl Steady {
         self.next_burst = app.now() + gap;
         if !is_congested(app) {
             app.write(count.min(left))?;
-            app.allow_work(app.history.inputs.len() - self.first_input);
+            app.allow_work(app.history.inputs().len() - self.first_input);
         }
         Ok(())
     }
@@ -153,7 +154,7 @@ fn is_congested(app: &App<'_>) -> bool {
         Transport::Kafka => false,
         Transport::Command(_) => app.status.is_sending,
         Transport::Http { .. } => {
-            let earlier = app.history.inputs.iter().nth_back(MAX_QUEUED);
+            let earlier = app.history.inputs().iter().nth_back(MAX_QUEUED);
             earlier.is_some_and(|trace| trace.submission == Some(Submission::Pending))
         }
     }
