@@ -15,9 +15,9 @@ use crate::content::InputIn;
 use crate::diagnosis::{Diagnosis, diagnose_extra_success};
 use crate::fault::Action;
 use crate::fields::field_name;
-use crate::history::{Destination, Event, History};
+use crate::history::{Destination, Event, History, names_only_entity};
 use crate::scope::Subject;
-use crate::serial::{Effect, count_with, first_copies, first_output, in_order};
+use crate::serial::{Effect, count_with, first_copies, first_output, in_order, output_times};
 use crate::undecided::{ReasonId, UndecidedReason};
 
 /// The most entities of one trial in which a race is looked for.
@@ -197,13 +197,20 @@ fn has_other_step_order(history: &History, first: usize) -> bool {
     is_overtaken || has_overtaken
 }
 
+/// Returns whether the application may have worked on a copy after the next one was sent.
+fn was_unfinished(history: &History, copy: usize, next: usize) -> bool {
+    let calls = history
+        .calls_of(copy)
+        .filter(|call| call.has_effect() && !names_only_entity(&call.sent, copy));
+    let last = calls.map(|call| call.at).chain(output_times(history, copy)).max();
+    last.is_none_or(|at| at > history.inputs()[next].written)
+}
+
 /// Returns a reason if copies have raced in the baseline itself, so that it shows nothing normal.
 pub fn race_in_baseline(baseline: &Baseline) -> Option<UndecidedReason> {
     let history = &baseline.history;
     let overlaps = |first: &usize| {
-        in_order(history, *first)
-            .windows(2)
-            .any(|pair| first_output(history, pair[0]) > history.inputs()[pair[1]].written)
+        in_order(history, *first).windows(2).any(|pair| was_unfinished(history, pair[0], pair[1]))
     };
     let mut overlapping = first_copies(history).filter(overlaps).take(MAX_EXAMINED);
     let first = overlapping.find(|first| {

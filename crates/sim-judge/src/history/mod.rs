@@ -512,7 +512,9 @@ impl Trace {
     /// An output that names only the entity can precede its first input, if another copy was first.
     fn add_record(&mut self, record: Record) {
         let is_input = record.fields.is_none() && self.submission.is_none() && !self.is_in_log();
-        self.records.insert(if is_input { 0 } else { self.records.len() }, record);
+        let earlier = self.outputs().filter(|other| other.at <= record.at).count();
+        let position = if is_input { 0 } else { usize::from(self.is_in_log()) + earlier };
+        self.records.insert(position, record);
     }
 
     /// Returns when each of its outputs in a destination was first seen.

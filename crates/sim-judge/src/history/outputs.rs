@@ -24,8 +24,7 @@ fn key_of<'a>(table: &Table, row: &'a Row) -> Vec<Option<&'a Field>> {
 impl History {
     pub(crate) fn add_record(&mut self, record: &Record, inputs: &[usize]) {
         for input in inputs {
-            let records = &mut self.inputs[*input].records;
-            records.insert(records.partition_point(|other| other.at <= record.at), record.clone());
+            self.inputs[*input].add_record(record.clone());
         }
         self.observed.logs.entry(record.partition.clone()).or_default().has_tokens = true;
         if let Some(fields) = &record.fields {

@@ -16,6 +16,7 @@ use crate::call::Operation;
 use crate::content::Content;
 use crate::history::{Destination, History};
 use crate::model::{Model, Role, TopicRole};
+use crate::outcome::destinations_of;
 use crate::scope::Scope;
 
 /// Returns the first copy of each step that has several, for each entity.
@@ -37,10 +38,16 @@ pub fn in_order(history: &History, input: usize) -> Vec<usize> {
 
 /// Returns when an input first had an output of its own, or a time in the far future.
 pub fn first_output(history: &History, input: usize) -> Instant {
+    output_times(history, input).min().unwrap_or(Instant::FAR)
+}
+
+/// Returns when the outputs appeared that name an input, and not only its entity.
+pub fn output_times(history: &History, input: usize) -> impl Iterator<Item = Instant> {
     let trace = &history.inputs()[input];
-    let rows = trace.rows.iter().filter(|(table, _)| !history.is_shared_by_steps(input, table));
-    let row_times = rows.flat_map(|(_, rows)| rows.seen.iter().copied());
-    trace.outputs().map(|record| record.at).chain(row_times).min().unwrap_or(Instant::FAR)
+    let own = destinations_of(trace)
+        .into_iter()
+        .filter(move |output| !history.is_shared_by_steps(input, output));
+    own.flat_map(|output| trace.arrivals(&output))
 }
 
 pub fn count_with(copies: &[BTreeSet<Effect>], effect: &Effect) -> usize {

@@ -18,10 +18,26 @@ fn rejects_null(condition: &[Token]) -> bool {
     !condition[..end].iter().any(|token| token.is("or not is isnull all <=> false array"))
 }
 
-/// Returns whether a condition in `where` turns the outer join of a source into an inner join.
+/// Returns what a condition compares with a limit that allows some rows, as in `count(*) > 1`.
+fn limited_value(condition: &[Token]) -> Option<&[Token]> {
+    let [value @ .., operator, limit] = condition else { return None };
+    let allows_rows =
+        (operator.is(">") && !limit.is("0")) || (operator.is(">=") && !limit.is("0 1"));
+    (limit.kind == Kind::Number && allows_rows).then_some(value)
+}
+
+/// Returns whether a condition turns the outer join of a source into an inner join.
 fn is_filtered(select: &Select<'_>, source: &Source<'_>) -> bool {
     let strict = select.filters.iter().filter(|condition| rejects_null(condition));
-    let mut pairs = strict.flat_map(|condition| condition.windows(2));
+    let total = match limited_value(select.having) {
+        Some([function, arguments])
+            if function.is("count sum max") && !mentions(&arguments.inner, NULL_TESTS) =>
+        {
+            &arguments.inner[..]
+        }
+        Some(_) | None => &[],
+    };
+    let mut pairs = strict.flat_map(|condition| condition.windows(2)).chain(total.windows(2));
     pairs.any(|pair| pair[0].name() == source.alias() && pair[1].is("."))
 }
 
@@ -35,6 +51,8 @@ fn needed_subqueries(condition: &[Token]) -> Vec<&Token> {
 
 struct Search {
     tests_null: bool,
+    /// Whether the next query is compared with a limit, which a total over no rows cannot exceed.
+    has_limit: bool,
     visits: usize,
     needed: BTreeSet<String>,
 }
@@ -57,7 +75,9 @@ impl Search {
     }
 
     fn visit_select(&mut self, select: &Select<'_>, scope: &Scope<'_>, is_conditional: bool) {
-        if select.is_total() && (self.tests_null || mentions(select.columns, "count total")) {
+        let has_limit = std::mem::take(&mut self.has_limit);
+        let has_value_without_rows = self.tests_null || mentions(select.columns, "count total");
+        if select.is_total() && has_value_without_rows && !has_limit {
             return;
         }
         let conditions = scope.conditions(select);
@@ -74,8 +94,11 @@ impl Search {
                 self.needed.insert(scope.rows_of(select, source));
             }
         }
-        for subquery in conditions.into_iter().chain([select.having]).flat_map(needed_subqueries) {
-            self.visit_query(&subquery.inner, scope, is_conditional);
+        for condition in conditions.into_iter().chain([select.having]) {
+            for subquery in needed_subqueries(condition) {
+                self.has_limit = matches!(limited_value(condition), Some([_]));
+                self.visit_query(&subquery.inner, scope, is_conditional);
+            }
         }
     }
 }
@@ -84,7 +107,7 @@ impl Search {
 /// forbids any row of a table does not need it, and neither does an anti-join need its right side.
 pub fn needed_tables(tokens: &[Token], scope: &Scope<'_>) -> BTreeSet<String> {
     let tests_null = mentions(tokens, NULL_TESTS);
-    let mut search = Search { tests_null, visits: 0, needed: BTreeSet::new() };
+    let mut search = Search { tests_null, has_limit: false, visits: 0, needed: BTreeSet::new() };
     search.visit_query(tokens, scope, false);
     search.needed
 }

@@ -151,6 +151,9 @@ fn a_condition_on_an_empty_table_is_found() {
         select 1 from accounts a, main.ledger as l where a.id = l.account;
         select 1 from accounts left join ledger l on id = account where l.amount < 0;
         select account from ledger group by account having count(*) > 1;
+        select 1 from accounts where (select count(*) from ledger where account = id) > 1;
+        select 1 from accounts left join ledger l on id = account
+            group by id having sum(l.amount) > 100;
         select sum(amount) from ledger having sum(amount) <> 0;
         select * from accounts where id in (select account from ledger);
         select * from accounts where exists (select 1 from ledger where account = id);
