@@ -16,6 +16,7 @@ use crate::diagnosis::{Diagnosis, diagnose_extra_success};
 use crate::fault::Action;
 use crate::fields::field_name;
 use crate::history::{Destination, Event, History, names_only_entity};
+use crate::outcome::copies_with;
 use crate::scope::Subject;
 use crate::serial::{Effect, count_with, first_copies, first_output, in_order, output_times};
 use crate::undecided::{ReasonId, UndecidedReason};
@@ -39,6 +40,7 @@ impl ExtraSuccess {
             .filter_map(|first| {
                 ExtraSuccess::of_copies(baseline, history, first)
                     .or_else(|| ExtraSuccess::of_entity(baseline, history, first))
+                    .or_else(|| ExtraSuccess::of_missing_rejection(baseline, history, first))
             })
             .collect()
     }
@@ -106,6 +108,29 @@ impl ExtraSuccess {
                 count,
                 limit: usual.len(),
             })
+        })
+    }
+
+    /// Compares the rejections, if a success has no output of its own.
+    fn of_missing_rejection(
+        baseline: &Baseline,
+        history: &History,
+        first: usize,
+    ) -> Option<ExtraSuccess> {
+        let mut shares = baseline.model.competition.shares(first);
+        let (output, share) =
+            shares.find(|(output, share)| copies_with(history, first, output) < *share.start())?;
+        let copies = history.copies_of(first);
+        let is_explained = may_have_duplicates(history, first)
+            || !baseline.refused_copies(history, first).is_empty()
+            || !copies.clone().all(|copy| history.is_finished(copy));
+        let is_counted = baseline.judged.contains(output)
+            && baseline.serial.successes(history, first).is_empty();
+        (is_counted && !is_explained).then(|| ExtraSuccess {
+            input: first,
+            effect: Effect::NoOutput(output.clone()),
+            count: copies.len() - copies_with(history, first, output),
+            limit: copies.len() - share.start(),
         })
     }
 

@@ -121,7 +121,16 @@ fn mutual_race<'a>(calls: &[&'a Call], is_relevant: impl Fn(&Call) -> bool) -> O
         });
         earlier.filter_map(move |other| {
             let read = read_before(calls, write, other)?;
-            let first = read_before(calls, other, write)?;
+            let mut first = read_before(calls, other, write)?;
+            // Without transactions, nothing tells which thread of an instance has made which read.
+            let has_two_handlers =
+                write.operation == other.operation && write.inputs != other.inputs;
+            if has_two_handlers && std::ptr::eq(first, read) && !read.is_in_transaction {
+                let earlier =
+                    Vec::from_iter(calls.iter().copied().filter(|call| call.at < read.at));
+                first = read_before(&earlier, other, write)
+                    .filter(|first| first.received == read.received)?;
+            }
             // On a busy machine, the response to a read can be recorded after a later commit.
             let has_same_result = !read.received.is_empty() && read.received == first.received;
             let is_stale = read.executed <= other.committed

@@ -23,6 +23,7 @@ pub enum Value {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effect {
     Output(Destination),
+    NoOutput(Destination),
     /// Without a destination, it is in the response to the copy.
     Field {
         destination: Option<Destination>,
@@ -37,7 +38,7 @@ pub enum Effect {
 impl Effect {
     pub const fn destination(&self) -> Option<&Destination> {
         match self {
-            Effect::Output(destination) => Some(destination),
+            Effect::Output(destination) | Effect::NoOutput(destination) => Some(destination),
             Effect::Field { destination, .. } => destination.as_ref(),
             Effect::Accepted | Effect::Rejected => None,
         }
@@ -62,7 +63,7 @@ impl Effect {
     pub const fn rank(&self) -> u8 {
         match self {
             Effect::Field { value: Value::Status(_), .. } => 0,
-            Effect::Output(_) | Effect::Accepted | Effect::Rejected => 1,
+            Effect::Output(_) | Effect::NoOutput(_) | Effect::Accepted | Effect::Rejected => 1,
             Effect::Field { value: Value::Text(_), .. } => 2,
             Effect::Field { value: Value::IsSet(_), .. } => 3,
             Effect::Field { value: Value::Number(_), .. } => 4,
@@ -143,6 +144,7 @@ impl Display for Effect {
                     None => f.write_str(" in the response"),
                 }
             }
+            Effect::NoOutput(destination) => write!(f, "had no output in {destination}"),
             Effect::Accepted => f.write_str("were accepted"),
             Effect::Rejected => f.write_str("were rejected"),
         }

@@ -76,7 +76,7 @@ fn is_other_ending(
     let mut lacking = usual.difference(own);
     match effect {
         Effect::Rejected => true,
-        Effect::Accepted => false,
+        Effect::Accepted | Effect::NoOutput(_) => false,
         Effect::Output(destination) => {
             lacking.next().is_some() && !is_for_retries(history, destination)
         }
