@@ -15,7 +15,7 @@
 //! - **The search.** The baseline determines each [`fault`] of the [`plan`], and the [`pace`] of
 //!   the inputs. [`coverage`] keeps the result of each fault.
 //! - **The result.** [`verdict`] classifies each input, [`content`] compares the fields of outputs,
-//!   and [`diagnosis`] explains the violation of a [`claim`]. A [`review`] has all that for a trial.
+//!   and [`diagnosis`] explains the violation of a [`claim`]. A [`review`] has these for a trial.
 //! - **The limits.** [`inventory`] accounts for every write, and [`blind_spots`] for every claim.
 //!   Both make a test [`undecided`] if the verdict could miss a violation.
 //! - **The [`conclusion`].** It alone can construct a pass.

@@ -83,7 +83,7 @@ impl StepTally {
         }
     }
 
-    /// A random value, or one that follows `{copy}`, is as frequent in the last copy as in the first.
+    /// A random value, or one that follows `{copy}`, is equally frequent in both copies.
     fn is_success(&self, tally: Tally) -> bool {
         let is_frequent = tally.only_first > 1 && tally.only_first * 4 >= self.entities;
         // If a stub declines the first copy, the last can succeed in its place.

@@ -1,7 +1,7 @@
 //! Finds the copies that a service has refused because of a conflict, which the baseline never has.
 //!
-//! A refusal must be explicit: an error response, or an output that follows the conflict and differs
-//! from that of a success. A copy that only disappears after a conflict is lost.
+//! A refusal must be explicit: an error response, or an output that follows the conflict and
+//! differs from that of a success. A copy that only disappears after a conflict is lost.
 
 use std::collections::BTreeSet;
 

@@ -6,6 +6,8 @@ copies/.
 
 import json
 import os
+import threading
+import time
 from contextlib import closing
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -25,6 +27,8 @@ def debit(database: Database, order: Order, read: str, write: str) -> str:
     [[balance]] = database.execute(read.encode(), order)
     if balance < order["amount"]:
         return "declined"
+    if FORM == "worker":
+        time.sleep(2)
     values = {**order, "old": balance, "left": balance - order["amount"]}
     return "paid" if database.execute(write.encode(), values).rowcount else "conflict"
 
@@ -109,6 +113,13 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
+def work(order: Order) -> None:
+    """It has an output at once, and uses no transaction."""
+    send("received", order)
+    with closing(connect()) as database:
+        send(debit(database, order, READ, WRITE + " AND %(id)s <> ''"), order)
+
+
 def consume() -> None:
     database = connect()
     consumer = subscribe()
@@ -120,6 +131,11 @@ def consume() -> None:
                 send("mails", {"id": order["id"]})
             elif FORM == "step":
                 send("checked", {"id": order["id"], "status": decide(database, order)})
+            elif FORM == "worker":
+                threading.Thread(target=work, args=[order]).start()
+            elif FORM == "rejections":
+                if decide(database, order) == "declined":
+                    send("declined", order)
             elif FORM == "topics":
                 send(decide(database, order), order)
             elif decide(database, order) == "paid" and FORM == "event":

@@ -89,7 +89,8 @@ proptest! {
             let normal = history(&recording.trials[&recording.search.normal_runs[0]]);
             let mut processes = recording.search.scope.processes.iter();
             let is_older = processes.any(|process| normal.instance_count(process) > 1);
-            let is_allowed = verdict == Verdict::Violated || (is_older && verdict == Verdict::Undecided);
+            let is_allowed =
+                verdict == Verdict::Violated || (is_older && verdict == Verdict::Undecided);
             prop_assert!(is_allowed, "{name}: {verdict:?}");
             changed += usize::from(!is_older);
         }

@@ -1,4 +1,4 @@
-//! Judges a trial with faults and counts it, in the same way for a search, a replay and a recording.
+//! Judges and counts a trial with faults, in the same way for a search, a replay and a recording.
 
 use std::time::Duration;
 

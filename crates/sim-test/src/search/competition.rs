@@ -108,7 +108,7 @@ impl Search<'_> {
         Ok(first)
     }
 
-    /// Runs all instances and simultaneous copies without a fault, unless the baseline has had them.
+    /// Runs all instances and simultaneous copies without a fault, unless the baseline had them.
     pub(super) fn run_with_competition(
         &self,
         baseline: &Baseline,
