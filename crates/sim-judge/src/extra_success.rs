@@ -231,15 +231,38 @@ fn was_unfinished(history: &History, copy: usize, next: usize) -> bool {
     last.is_none_or(|at| at > history.inputs()[next].written)
 }
 
+/// Returns whether a row was read for a copy and for the next, and was only then changed twice.
+fn read_before_either_wrote(history: &History, copy: usize, next: usize) -> bool {
+    let sent = history.inputs()[copy].written..history.inputs()[next].written;
+    let steps = history.entity_of(copy).start..history.copies_of(copy).end;
+    let indexes =
+        BTreeSet::from_iter(history.inputs()[steps].iter().flat_map(|trace| &trace.calls));
+    let calls = Vec::from_iter(indexes.into_iter().map(|index| &history.calls()[*index]));
+    let reads = calls.iter().filter(|call| call.is_read() && !call.locks_rows);
+    reads.clone().filter(|read| sent.contains(&read.at)).any(|read| {
+        let mut writes = calls.iter().filter(|call| {
+            call.has_effect()
+                && call.at > read.at
+                && call.operation.has_same_object(&read.operation)
+        });
+        let Some((write, _)) = writes.next().zip(writes.next()) else { return false };
+        let mut later =
+            reads.clone().filter(|other| other.at >= sent.end && other.has_same_row(read));
+        later.any(|other| Some(other.at) < write.committed)
+    })
+}
+
 /// Returns a reason if copies have raced in the baseline itself, so that it shows nothing normal.
 pub fn race_in_baseline(baseline: &Baseline) -> Option<UndecidedReason> {
     let history = &baseline.history;
-    let overlaps = |first: &usize| {
-        in_order(history, *first).windows(2).any(|pair| was_unfinished(history, pair[0], pair[1]))
-    };
-    let mut overlapping = first_copies(history).filter(overlaps).take(MAX_EXAMINED);
-    let first = overlapping.find(|first| {
-        diagnose_extra_success(&baseline.scope, history, *first, String::new()).is_some()
+    let first = first_copies(history).take(MAX_EXAMINED).find(|first| {
+        let order = in_order(history, *first);
+        let overlaps = order.windows(2).any(|pair| was_unfinished(history, pair[0], pair[1]));
+        let shows_race =
+            || diagnose_extra_success(&baseline.scope, history, *first, String::new()).is_some();
+        overlaps
+            && (order.windows(2).any(|pair| read_before_either_wrote(history, pair[0], pair[1]))
+                || shows_race())
     })?;
     Some(ReasonId::CompetingCopies.with(format!(
         "without faults, a copy for {} was sent before the previous one was finished, and their \

@@ -82,8 +82,22 @@ fn after_refusal(
             *due = Outputs { count: count.min(due.count), distinct: 1 };
         }
     }
-    // These depend on how many copies have succeeded.
+    // The outputs of the entity depend on how many copies have succeeded, but the first is due.
     outputs.retain(|destination, _| !is_of_entity(normal, base, destination));
+    let copies = history.copies_of(refused[0]);
+    let last_sent =
+        copies.clone().map(|copy| normal.inputs()[copy % baseline.count()].written).max();
+    for (destination, usual) in baseline.expected(base) {
+        let arrival = normal.inputs()[base].arrivals(destination).into_iter().min();
+        let is_due = arrival <= last_sent && refused.len() < copies.len();
+        if is_due && is_of_entity(normal, base, destination) {
+            let found = history.inputs()[input].arrivals(destination).len();
+            outputs.insert(
+                destination.clone(),
+                Outputs { count: found.max(1).min(usual.count), distinct: 1 },
+            );
+        }
+    }
     Some(outputs)
 }
 

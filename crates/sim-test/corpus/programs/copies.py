@@ -117,7 +117,7 @@ def work(order: Order) -> None:
     """It has an output at once, and uses no transaction."""
     send("received", order)
     with closing(connect()) as database:
-        send(debit(database, order, READ, WRITE + " AND %(id)s <> ''"), order)
+        send(save(database, order), order)
 
 
 def consume() -> None:

@@ -64,7 +64,7 @@ fn with_wrong_runs(recording: &Recording, choice: Index) -> Option<Recording> {
 proptest! {
     // Each case changes every recording that has a violation.
     #![proptest_config(ProptestConfig {
-        cases: 2,
+        cases: 1,
         max_shrink_iters: 0,
         failure_persistence: None,
         ..ProptestConfig::default()

@@ -81,6 +81,10 @@ fn remove_output(baseline: &Baseline, trial: &mut Finished, choice: Index) -> bo
     let history = &mut trial.history;
     let mut outputs: Vec<(usize, &Destination)> = Vec::new();
     for (input, trace) in history.inputs().iter().enumerate().take(trial.settled) {
+        // A copy that is refused after a conflict needs only the output that says so.
+        if baseline.refused_copies(history, input).contains(&input) {
+            continue;
+        }
         let is_committed =
             if trace.submission.is_some() { trace.is_accepted() } else { history.is_passed(input) };
         let reached = baseline.judged.iter().filter(|output| !trace.arrivals(output).is_empty());
