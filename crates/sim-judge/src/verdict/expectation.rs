@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use seedlog::time::Instant;
 
 use crate::baseline::{Baseline, Outputs, outputs_of};
+use crate::call::TableName;
 use crate::content::InputIn;
 use crate::history::{Destination, History};
 use crate::model;
@@ -72,7 +73,12 @@ fn after_refusal(
     let base = input % baseline.count();
     let own = &serial.effects_of(history, [input])[0];
     let most_similar = normal.copies_of(base).min_by_key(|copy| {
-        serial.effects_of(normal, [*copy])[0].symmetric_difference(own).count()
+        let has_other_response =
+            normal.inputs()[*copy].is_accepted() != history.inputs()[input].is_accepted();
+        (
+            has_other_response,
+            serial.effects_of(normal, [*copy])[0].symmetric_difference(own).count(),
+        )
     })?;
     let mut outputs = baseline.expected(most_similar).clone();
     if refused.contains(&input) {
@@ -89,7 +95,10 @@ fn after_refusal(
         copies.clone().map(|copy| normal.inputs()[copy % baseline.count()].written).max();
     for (destination, usual) in baseline.expected(base) {
         let arrival = normal.inputs()[base].arrivals(destination).into_iter().min();
-        let is_due = arrival <= last_sent && refused.len() < copies.len();
+        let is_prepared = destination.table().is_some_and(|table| {
+            normal.steps.prepared_tables.contains(TableName::parse(table).local)
+        });
+        let is_due = (is_prepared || arrival <= last_sent) && refused.len() < copies.len();
         if is_due && is_of_entity(normal, base, destination) {
             let found = history.inputs()[input].arrivals(destination).len();
             outputs.insert(

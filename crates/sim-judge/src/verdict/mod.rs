@@ -642,6 +642,9 @@ pub fn extra_tables<'a>(
         destination.table().filter(|table| match baseline.role(table) {
             Some(Role::State | Role::Transient | Role::Lock | Role::Prepared) => false,
             Some(Role::Sink) | None if has_own_outcomes(baseline, destination) => false,
+            Some(Role::Sink) | None if baseline.refused_copies(history, input).contains(&input) => {
+                false
+            }
             Some(Role::Sink) => !baseline.expected(input).contains_key(destination),
             Some(Role::Emptied) => true,
             None => {
@@ -674,6 +677,8 @@ pub fn diversions<'a>(
         .outputs()
         .filter(is_unexpected)
         .filter(move |record| !is_changelog(record))
+        // A refusal is a result, and excuses no missing output of another copy.
+        .filter(move |_| !baseline.refused_copies(history, input).contains(&input))
 }
 
 /// Returns the topics from which the application has passed a record on, such as retry topics.
