@@ -8,7 +8,12 @@ from syntax import UnknownForm
 # Items in different namespaces can have the same path.
 NAMESPACES = {"function": "value", "constant": "value", "static": "value", "macro": "macro"}
 # The items of these crates count only where another crate exposes them.
-UNSTABLE_CRATES = {"seedlog_catalog", "seedlog_sim_judge"}
+UNSTABLE_CRATES = {
+    "seedlog_catalog",
+    "seedlog_ptrace",
+    "seedlog_scheduler",
+    "seedlog_sim_judge",
+}
 
 
 @dataclass(frozen=True, order=True)

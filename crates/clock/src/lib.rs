@@ -4,6 +4,9 @@
 //! processes with [`Clock::spawn`], calls [`Clock::idle`] to learn whether all of them wait, and
 //! then calls [`Clock::skip_to`]. Its own threads take part through [`Clock::track`].
 //!
+//! A trial of `sim test` is instead a process that a [`Scheduler`] runs. There, the system's own
+//! time is simulated, and a clock only passes its calls to the scheduler.
+//!
 //! This crate is internal. Use the `sim` command.
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "it runs real processes")]
 
@@ -18,6 +21,7 @@ mod error;
     path = "other.rs"
 )]
 mod platform;
+mod scheduled;
 
 use std::fmt::{self, Debug, Formatter};
 use std::io;
@@ -29,6 +33,8 @@ use std::time::{Duration, Instant, SystemTime};
 pub use child::{Child, FindSibling};
 pub use error::{Peer, Unavailable, Unsupported};
 use platform::Simulation;
+use scheduled::scheduler;
+pub use scheduled::{Scheduler, is_scheduled, next_copy_number, set_scheduler};
 
 /// Locks a mutex even if a thread has panicked with it, so that a trial can still clean up.
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -50,6 +56,7 @@ pub struct Clock {
     simulation: Option<Arc<Simulation>>,
     /// The same, or one that only observes processes in real time.
     tracer: Option<Arc<Simulation>>,
+    scheduler: Option<&'static dyn Scheduler>,
 }
 
 /// Is told what the processes of a command are about to do. All traced processes wait meanwhile.
@@ -97,7 +104,7 @@ enum Role {
 impl Clock {
     #[must_use]
     pub const fn real() -> Clock {
-        Clock { simulation: None, tracer: None }
+        Clock { simulation: None, tracer: None, scheduler: None }
     }
 
     /// Creates a real clock on which [`Clock::spawn_observed`] works.
@@ -105,14 +112,17 @@ impl Clock {
     /// # Errors
     /// Fails if this system does not let a process trace its children.
     pub fn traced() -> Result<Clock, Unavailable> {
+        if is_scheduled() {
+            return Clock::simulated();
+        }
         let tracer = Simulation::start()?;
         tracer.keep_real_time();
-        Ok(Clock { simulation: None, tracer: Some(Arc::new(tracer)) })
+        Ok(Clock { tracer: Some(Arc::new(tracer)), ..Clock::real() })
     }
 
     #[must_use]
     pub const fn is_traced(&self) -> bool {
-        self.tracer.is_some()
+        self.tracer.is_some() || self.scheduler.is_some()
     }
 
     /// Creates a simulated clock that starts at the real time.
@@ -121,14 +131,17 @@ impl Clock {
     /// Fails if this system does not let a process trace its children, or cannot trap their reads
     /// of the processor's counter.
     pub fn simulated() -> Result<Clock, Unavailable> {
+        if is_scheduled() {
+            return Ok(Clock { scheduler: scheduler(), ..Clock::real() });
+        }
         Simulation::check_counter()?;
         let simulation = Some(Arc::new(Simulation::start()?));
-        Ok(Clock { tracer: simulation.clone(), simulation })
+        Ok(Clock { tracer: simulation.clone(), simulation, scheduler: None })
     }
 
     #[must_use]
     pub const fn is_simulated(&self) -> bool {
-        self.simulation.is_some()
+        self.simulation.is_some() || self.scheduler.is_some()
     }
 
     /// Returns how far the clock is ahead of the real one.
@@ -189,6 +202,9 @@ impl Clock {
         find_sibling: FindSibling<'_>,
     ) -> io::Result<Child> {
         let _starting = STARTING.clone();
+        if let Some(scheduler) = self.scheduler {
+            scheduler.prepare_command(false, observer.clone());
+        }
         let tracer = self.tracer.as_ref().filter(|_| self.is_simulated() || observer.is_some());
         let Some(tracer) = tracer else { return Child::start(command, find_sibling) };
         let role = if self.is_simulated() { Role::Application } else { Role::RealTime };
@@ -197,6 +213,9 @@ impl Clock {
 
     fn spawn_as(&self, command: &mut Command, role: Role) -> io::Result<Child> {
         let _starting = STARTING.clone();
+        if let Some(scheduler) = self.scheduler {
+            scheduler.prepare_command(role == Role::Server, None);
+        }
         match &self.simulation {
             Some(simulation) => simulation.spawn(command, role, None, &|| None),
             None => command.spawn().map(Child::from),
@@ -206,7 +225,8 @@ impl Clock {
     /// Declares that a client waits for a server of [`Clock::spawn_server`]. A timeout is then late
     /// by at most the time that the client has waited, within the limits of 10 ms and 1 s.
     pub fn await_server(&self) -> ServerWait {
-        ServerWait { _guard: self.simulation.as_ref().map(|simulation| simulation.await_server()) }
+        let guard = self.simulation.as_ref().map(|simulation| simulation.await_server());
+        ServerWait { _guard: guard.or_else(|| self.scheduler.map(Scheduler::await_server)) }
     }
 
     /// Wraps the function of a new thread, so that the clock is idle only while that thread is
@@ -223,7 +243,8 @@ impl Clock {
 
     /// Stops skipping for work that the clock cannot see, such as a request to another server.
     pub fn hold(&self) -> Hold {
-        Hold { _count: self.simulation.as_ref().map(|simulation| simulation.hold()) }
+        let count = self.simulation.as_ref().map(|simulation| simulation.hold());
+        Hold { _count: count.or_else(|| self.scheduler.map(Scheduler::hold)) }
     }
 
     /// Declares that tracked threads serve a TCP port on this host.
@@ -272,6 +293,8 @@ impl Clock {
     pub fn skip_to(&self, time: Instant) {
         if let Some(simulation) = &self.simulation {
             simulation.skip(time.saturating_duration_since(self.now()));
+        } else if let Some(scheduler) = self.scheduler {
+            scheduler.skip_to(time);
         }
     }
 }

@@ -50,6 +50,11 @@ impl Tls {
         self.0.is_used.load(Ordering::SeqCst)
     }
 
+    /// Records a handshake that another process has seen.
+    pub fn set_used(&self) {
+        self.0.is_used.store(true, Ordering::SeqCst);
+    }
+
     /// Adds a name or an address to future certificates. A client does not tell the server which
     /// address it expects, and Java also leaves out a name without a dot.
     pub fn add_host(&self, host: &str, clock: &Clock) {
@@ -92,7 +97,7 @@ impl Tls {
             Err(error) if library_error(&error).is_none() => return Ok(None),
             start => start?,
         };
-        self.0.is_used.store(true, Ordering::SeqCst);
+        self.set_used();
         let identity = self.identity(start.client_hello().server_name(), clock);
         let settings = settings(identity).map_err(io::Error::other)?;
         let mut stream = BufReader::new(start.into_stream(settings.into()).await?);

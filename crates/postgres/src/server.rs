@@ -2,7 +2,7 @@
 
 use std::env;
 use std::path::Path;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
 
 use seedlog_clock::{Clock, lock};
@@ -259,7 +259,7 @@ impl Server {
 
     /// Creates a copy of the template.
     pub fn copy(&self) -> Result<Database, String> {
-        let number = self.copies.fetch_add(1, Ordering::Relaxed);
+        let number = seedlog_clock::next_copy_number(&self.copies);
         let name = self.template.run.copy(number);
         self.template.copy(&name).map_err(|error| error.to_string())?;
         Ok(Database::new(&self.template, name, number, None))
@@ -299,7 +299,7 @@ impl Server {
     pub fn copy_for_trial(&self, clock: &Clock) -> Result<Database, String> {
         let Some(private) = &self.cleanup.private else { return self.copy() };
         let Some(snapshot) = &self.snapshot else { return self.copy() };
-        let number = self.copies.fetch_add(1, Ordering::Relaxed);
+        let number = seedlog_clock::next_copy_number(&self.copies);
         let server = snapshot.start(private, number, clock).map_err(|error| {
             if clock.is_simulated() {
                 ServerError::SimulatedClock { source: error }

@@ -103,7 +103,10 @@ impl Directory {
 
     /// Makes the watchdog stop the process of a command. Ctrl-C does not reach that process.
     pub fn supervise(&self, command: &mut Command) {
-        command.process_group(self.watchdog.id().cast_signed());
+        // A scheduled trial is in another session, and stops its servers by itself.
+        if !seedlog_clock::is_scheduled() {
+            command.process_group(self.watchdog.id().cast_signed());
+        }
     }
 
     /// Starts a supervised server whose output goes to a new file.

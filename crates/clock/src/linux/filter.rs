@@ -2,10 +2,12 @@
 
 use std::sync::LazyLock;
 
-use libc::{BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JGT, BPF_JMP, BPF_JSET, BPF_LD, BPF_RET, sock_filter};
+use libc::{BPF_JEQ, BPF_JGT, BPF_JSET, BPF_RET, sock_filter};
+use seedlog_ptrace::bpf::{Program, allow, load, load_low, statement, stop};
+use seedlog_ptrace::writes::WRITING;
 
 use self::Condition::{AllClear, Always, AnySet, Equals, Futex, NonNull, NotStub, Positive};
-use super::arch::{AUDIT_ARCH, FIRST_FOREIGN_CALL, HIDES_CALL_IN_STOP, STUB_MARK, numbers};
+use super::arch::{HIDES_CALL_IN_STOP, STUB_MARK, numbers};
 use crate::Role;
 
 pub const SYS_FUTEX_WAIT: i64 = 455;
@@ -18,7 +20,6 @@ const TIMED_FUTEX_OPERATIONS: [i32; 5] = [
     libc::FUTEX_LOCK_PI2,
 ];
 const NOT_A_FILE: i32 = libc::O_DIRECTORY | libc::O_PATH;
-pub const WRITING: i32 = libc::O_WRONLY | libc::O_RDWR;
 /// The first has other clocks, and the second other servers at the same ports.
 const UNSUPPORTED_NAMESPACES: i32 = libc::CLONE_NEWTIME | libc::CLONE_NEWNET;
 pub const NAMESPACES: &str = "time or network namespaces";
@@ -157,53 +158,6 @@ pub fn kind_of(number: i64) -> Kind {
     found.map_or(Kind::Unsupported("32-bit system calls"), |(.., kind)| *kind)
 }
 
-fn statement(code: u32, value: u32) -> sock_filter {
-    sock_filter { code: u16::try_from(code).expect("a code has 16 bits"), jt: 0, jf: 0, k: value }
-}
-
-/// Loads a field of `struct seccomp_data`.
-fn load(offset: u32) -> sock_filter {
-    statement(BPF_LD | BPF_ABS, offset)
-}
-
-fn load_low(argument: u32) -> sock_filter {
-    load(16 + 8 * argument)
-}
-
-fn allow() -> sock_filter {
-    statement(BPF_RET, libc::SECCOMP_RET_ALLOW)
-}
-
-fn stop() -> sock_filter {
-    statement(BPF_RET, libc::SECCOMP_RET_TRACE)
-}
-
-#[derive(Default)]
-struct Program(Vec<sock_filter>);
-
-impl Program {
-    fn then(mut self, instruction: sock_filter) -> Program {
-        self.0.push(instruction);
-        self
-    }
-
-    /// Adds a block that runs if the loaded value passes a test. The block must return.
-    fn when(mut self, test: u32, value: u32, block: &[sock_filter]) -> Program {
-        let jf = u8::try_from(block.len()).expect("a block is short");
-        self.0.push(sock_filter { jf, ..statement(BPF_JMP | test, value) });
-        self.0.extend(block);
-        self
-    }
-
-    /// Adds a block for a call, unless this architecture lacks the call.
-    fn on_call(self, number: i64, block: &[sock_filter]) -> Program {
-        match u32::try_from(number) {
-            Ok(number) => self.when(BPF_JEQ, number, block),
-            Err(_) => self,
-        }
-    }
-}
-
 fn compile(condition: Condition) -> Vec<sock_filter> {
     let program = Program::default();
     let program = match condition {
@@ -246,15 +200,7 @@ fn compile(condition: Condition) -> Vec<sock_filter> {
 }
 
 fn build(role: Role) -> Vec<sock_filter> {
-    let architecture = statement(BPF_JMP | BPF_JEQ, AUDIT_ARCH);
-    let mut program = Program::default()
-        .then(load(4))
-        .then(sock_filter { jt: 1, ..architecture })
-        .then(stop())
-        .then(load(0));
-    if let Some(number) = FIRST_FOREIGN_CALL {
-        program = program.when(BPF_JGE, number, &[stop()]);
-    }
+    let mut program = Program::for_native_calls(stop());
     if HIDES_CALL_IN_STOP {
         for (number, condition) in INTERRUPTIBLE_CALLS {
             program = program.on_call(*number, &compile(*condition));

@@ -5,27 +5,21 @@
 //! `stop` to the module for its kind: `wait`, `read`, `files`, `timers`, `timerfd` or `sockets`.
 //! The `state` has the resulting deadlines, and `idle` tells from `procfs` whether all threads
 //! wait. The deadlines of `servers` are less exact. `arch` has what depends on the architecture.
-//! All other unsafe code is in `sys`.
 
 mod arch;
-mod call;
 mod files;
 mod filter;
 mod idle;
-mod procfs;
 mod read;
 mod servers;
 mod sockets;
 mod state;
 mod stop;
-mod sys;
-mod time;
 mod timerfd;
 mod timers;
 mod tracer;
 mod vdso;
 mod wait;
-mod writes;
 
 use std::io;
 use std::process::{Command, ExitStatus, Stdio};
@@ -33,6 +27,8 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
+
+use seedlog_ptrace::{call, procfs, sys, time, writes};
 
 use self::procfs::StatFile;
 use self::sys::Request;

@@ -158,7 +158,7 @@ impl State {
             let vdso = vdso::locate(id)?;
             if !self.keeps_real_time {
                 vdso::apply(&vdso, &memory)?;
-                memory.write(vdso.offset, &self.offset.to_ne_bytes())?;
+                memory.write(vdso.data, &self.offset.to_ne_bytes())?;
             }
             let parent = procfs::field(&format!("/proc/{id}/status"), "PPid")?;
             if let Some(observer) = self.observers.get(&parent).cloned() {
@@ -215,7 +215,7 @@ impl State {
     pub fn skip(&mut self, skipped: Nanos) {
         self.offset += skipped;
         for process in self.processes.values() {
-            process.memory.set_words(process.vdso.offset, [self.offset]);
+            process.memory.set_words(process.vdso.data, [self.offset]);
         }
         self.files.add_skip(self.offset);
         if self.timerfds.skip(skipped) {

@@ -100,8 +100,9 @@ impl<M: From<SocketEvent> + Send + 'static> Port<M> {
     async fn accept(&mut self, listener: TcpListener) {
         loop {
             let accepted = tokio::select! {
-                accepted = listener.accept() => accepted,
+                biased;
                 _ = self.is_up.wait_for(|is_up| !is_up) => return,
+                accepted = listener.accept() => accepted,
             };
             // An error means that too many files are open, or that the client has already left.
             let Ok((stream, _)) = accepted else {
@@ -135,6 +136,7 @@ async fn relay<M: From<SocketEvent>>(
     let _ = mailbox.send(SocketEvent::Open { conn, port, replies }.into());
     let stream: Option<Box<dyn Stream>> = match security {
         Some(security) => tokio::select! {
+            biased;
             stream = security.handshake(stream) => stream,
             _closed = received.recv() => None,
         },
@@ -171,15 +173,17 @@ async fn relay<M: From<SocketEvent>>(
         let may_read = total < MAX_WEIGHT && login_response.is_none();
         buffer.reserve(READ_SIZE);
         tokio::select! {
-            read = stream.read_buf(&mut buffer), if may_read => {
-                if !matches!(read, Ok(1..)) {
-                    return Ok(());
-                }
-            }
+            // A random order would keep a trial from repeating.
+            biased;
             reply = received.recv() => {
                 let Some(reply) = reply else { return Ok(()) };
                 total -= weights.pop_front().unwrap_or(0);
                 if send(&mut stream, &reply).await.is_err() {
+                    return Ok(());
+                }
+            }
+            read = stream.read_buf(&mut buffer), if may_read => {
+                if !matches!(read, Ok(1..)) {
                     return Ok(());
                 }
             }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::AtomicUsize;
 
 use nix::sys::signal::Signal;
 use seedlog_clock::Clock;
@@ -66,7 +66,7 @@ struct MongoStore {
 
 impl Store for MongoStore {
     fn start_trial(&self, clock: &Clock) -> Result<Box<dyn TrialStore>, StoreError> {
-        let number = self.trials.fetch_add(1, Ordering::Relaxed);
+        let number = seedlog_clock::next_copy_number(&self.trials);
         let data = self.launcher.directory.path.join(number.to_string());
         let process = self.launcher.start_copy(&data, clock)?;
         let template = self.template.clone();

@@ -6,7 +6,7 @@ use std::error::Error;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::AtomicUsize;
 
 use nix::sys::signal::Signal;
 use seedlog_clock::Clock;
@@ -94,7 +94,7 @@ struct Template {
 
 impl Store for Template {
     fn start_trial(&self, clock: &Clock) -> Result<Box<dyn TrialStore>, StoreError> {
-        let number = self.trials.fetch_add(1, Ordering::Relaxed);
+        let number = seedlog_clock::next_copy_number(&self.trials);
         let data = self.launcher.directory.path.join(number.to_string());
         self.image.copy_to(&data).map_err(start_failure)?;
         let process = self.launcher.start(&data, clock)?;

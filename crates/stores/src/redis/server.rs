@@ -4,7 +4,7 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fs, io, thread};
@@ -179,7 +179,7 @@ impl RedisStore {
     }
 
     fn start_server(&self, clock: &Clock) -> io::Result<Server> {
-        let number = self.started.fetch_add(1, Ordering::Relaxed);
+        let number = seedlog_clock::next_copy_number(&self.started);
         let directory = self.directory.data.join(number.to_string());
         fs::create_dir(&directory)?;
         let socket = directory.join("socket");

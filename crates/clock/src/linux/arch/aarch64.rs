@@ -19,31 +19,10 @@ use crate::platform::procfs::{self, Memory};
 use crate::platform::sys::check;
 use crate::platform::time::{Nanos, SECOND, SIMULATED_CLOCKS};
 
-/// The system calls that this architecture or the libc crate lacks. No call has a negative number.
-pub mod numbers {
-    pub const ALARM: i64 = -2;
-    pub const EPOLL_WAIT: i64 = -3;
-    pub const FUTIMESAT: i64 = -4;
-    pub const LSTAT: i64 = -5;
-    pub const OPEN: i64 = -6;
-    pub const POLL: i64 = -7;
-    pub const RENAME: i64 = -8;
-    pub const SELECT: i64 = -9;
-    pub const STAT: i64 = -10;
-    pub const TIME: i64 = -11;
-    pub const UTIME: i64 = -12;
-    pub const UTIMES: i64 = -13;
-    pub const SENDFILE: i64 = 71;
-    pub const IO_PGETEVENTS: i64 = 292;
-}
-
-pub const AUDIT_ARCH: u32 = 0xc000_00b7;
-pub const FIRST_FOREIGN_CALL: Option<u32> = None;
 /// During a stop for a signal, `/proc` does not show the call, and a register may no longer have
 /// its first argument.
 pub const HIDES_CALL_IN_STOP: bool = true;
 pub const BLOCKED_COUNTER: &str = "the counter cntvct_el0 while SIGSEGV is blocked";
-pub const JUMP_SIZE: u64 = 2 * INSTRUCTION_SIZE;
 pub const FUNCTIONS: &[Function] = &[
     Function { name: b"__kernel_clock_gettime\0", replacement: 0 },
     Function { name: b"__kernel_gettimeofday\0", replacement: STUB_GETTIMEOFDAY },
@@ -59,9 +38,6 @@ const ENTRY_REGISTER: usize = 17;
 
 const INSTRUCTION_SIZE: u64 = 4;
 const SVC: u32 = 0xd400_0001;
-const BTI_C: u32 = 0xd503_245f;
-const BRANCH: u32 = 0x1400_0000;
-const MAX_BRANCH: u32 = 1 << 25;
 /// `brk #0x5eed`.
 const FAILED_TRAP: u32 = 0xd420_0000 | 0x5eed << 5;
 /// The bits of `mrs` that name its destination, and its forms without them.
@@ -151,14 +127,6 @@ std::arch::global_asm!(
 unsafe extern "C" {
     #[link_name = "seedlog_clock_stub"]
     pub(super) safe static STUB: [u8; STUB_SIZE];
-}
-
-/// Returns the code that makes a function continue at a later address. It remains a valid target
-/// of indirect calls.
-pub fn jump(from: u64, to: u64) -> Option<Vec<u8>> {
-    let distance = to.checked_sub(from + INSTRUCTION_SIZE)? / INSTRUCTION_SIZE;
-    let distance = u32::try_from(distance).ok().filter(|distance| *distance < MAX_BRANCH)?;
-    Some([BTI_C, BRANCH | distance].map(u32::to_le_bytes).concat())
 }
 
 pub fn can_trap_counter() -> bool {

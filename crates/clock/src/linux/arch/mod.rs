@@ -6,27 +6,19 @@ mod native;
 
 use std::io;
 
+pub use seedlog_ptrace::numbers;
+use seedlog_ptrace::vdso::{Function, STUB_DATA as STUB_OFFSET, STUB_SIZE};
+
 pub use self::native::{
-    AUDIT_ARCH, BLOCKED_COUNTER, Cpu, FIRST_FOREIGN_CALL, FUNCTIONS, HIDES_CALL_IN_STOP, JUMP_SIZE,
-    Registers, can_trap_counter, jump, numbers, trap_counter_after_exec, trap_counter_before_exec,
+    BLOCKED_COUNTER, Cpu, FUNCTIONS, HIDES_CALL_IN_STOP, Registers, can_trap_counter,
+    trap_counter_after_exec, trap_counter_before_exec,
 };
 use super::call::Call;
 use super::procfs::Memory;
 use super::time::Nanos;
 
-/// The size of the stub, which is the code that replaces the functions of the vDSO.
-pub const STUB_SIZE: usize = 256;
-/// Where the stub has the offset that it adds to the real time.
-pub const STUB_OFFSET: u64 = 248;
 /// The third argument of the stub's own `clock_gettime`, by which the filter recognizes it.
 pub const STUB_MARK: u32 = 0x5eed_c10c;
-
-/// A function of the vDSO.
-pub struct Function {
-    pub name: &'static [u8],
-    /// Where its replacement begins in the stub.
-    pub replacement: u64,
-}
 
 pub fn stub() -> &'static [u8; STUB_SIZE] {
     &native::STUB

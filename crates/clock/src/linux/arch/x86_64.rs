@@ -14,30 +14,8 @@ use crate::platform::procfs::Memory;
 use crate::platform::sys::check;
 use crate::platform::time::{self, Nanos, SECOND, SIMULATED_CLOCKS};
 
-/// The system calls that another architecture or the libc crate lacks.
-pub mod numbers {
-    pub const ALARM: i64 = libc::SYS_alarm;
-    pub const EPOLL_WAIT: i64 = libc::SYS_epoll_wait;
-    pub const FUTIMESAT: i64 = libc::SYS_futimesat;
-    pub const LSTAT: i64 = libc::SYS_lstat;
-    pub const OPEN: i64 = libc::SYS_open;
-    pub const POLL: i64 = libc::SYS_poll;
-    pub const RENAME: i64 = libc::SYS_rename;
-    pub const SELECT: i64 = libc::SYS_select;
-    pub const STAT: i64 = libc::SYS_stat;
-    pub const TIME: i64 = libc::SYS_time;
-    pub const UTIME: i64 = libc::SYS_utime;
-    pub const UTIMES: i64 = libc::SYS_utimes;
-    pub const SENDFILE: i64 = libc::SYS_sendfile;
-    pub const IO_PGETEVENTS: i64 = 333;
-}
-
-pub const AUDIT_ARCH: u32 = 0xc000_003e;
-/// The calls of the x32 ABI have the same architecture, and numbers from this one.
-pub const FIRST_FOREIGN_CALL: Option<u32> = Some(0x4000_0000);
 pub const HIDES_CALL_IN_STOP: bool = false;
 pub const BLOCKED_COUNTER: &str = "the RDTSC instruction while SIGSEGV is blocked";
-pub const JUMP_SIZE: u64 = 5;
 pub const FUNCTIONS: &[Function] = &[
     Function { name: b"__vdso_clock_gettime\0", replacement: 0 },
     Function { name: b"__vdso_gettimeofday\0", replacement: STUB_GETTIMEOFDAY },
@@ -46,7 +24,6 @@ pub const FUNCTIONS: &[Function] = &[
 
 const STUB_GETTIMEOFDAY: u64 = 112;
 const STUB_TIME: u64 = 192;
-const JUMP_OPCODE: u8 = 0xe9;
 const SYSCALL_INSTRUCTION_SIZE: u64 = 2;
 const RDTSC: &[u8] = &[0x0f, 0x31];
 const RDTSCP: &[u8] = &[0x0f, 0x01, 0xf9];
@@ -122,14 +99,6 @@ std::arch::global_asm!(
 unsafe extern "C" {
     #[link_name = "seedlog_clock_stub"]
     pub(super) safe static STUB: [u8; STUB_SIZE];
-}
-
-/// Returns the code that makes a function continue at a later address.
-pub fn jump(from: u64, to: u64) -> Option<Vec<u8>> {
-    let distance = u32::try_from(to.checked_sub(from + JUMP_SIZE)?).ok()?;
-    let mut code = vec![JUMP_OPCODE];
-    code.extend(distance.to_le_bytes());
-    Some(code)
 }
 
 pub const fn can_trap_counter() -> bool {

@@ -1,4 +1,4 @@
-//! Safe wrappers of system calls. Only this module and `arch` have unsafe code.
+//! Safe wrappers of system calls. Only this module has unsafe code.
 //!
 //! Each pointer that is passed to the kernel refers to a live value of the type that the manual
 //! page of the call names. No function here can change the memory of this process in another way.

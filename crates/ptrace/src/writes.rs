@@ -4,15 +4,15 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
-use super::arch::numbers;
 use super::call::Call;
-use super::filter::WRITING;
+use super::numbers;
 use super::procfs::{Descriptor, Memory};
 
+pub const WRITING: i32 = libc::O_WRONLY | libc::O_RDWR;
 const PAGE_SIZE: u64 = 4_096;
 
 /// Reads a path page by page, because the page after its end may not be mapped.
-fn read_path(memory: &Memory, address: u64) -> Option<PathBuf> {
+pub fn read_path(memory: &Memory, address: u64) -> Option<PathBuf> {
     let next_page = (address | (PAGE_SIZE - 1)).checked_add(1)?;
     let mut bytes = vec![0; usize::try_from(next_page - address).ok()?];
     memory.read(address, &mut bytes)?;
@@ -25,7 +25,7 @@ fn read_path(memory: &Memory, address: u64) -> Option<PathBuf> {
 }
 
 /// Makes a path absolute. `directory` is a descriptor of the process, or `AT_FDCWD`.
-fn resolve(process: i32, directory: i32, path: PathBuf) -> Option<PathBuf> {
+pub fn resolve(process: i32, directory: i32, path: PathBuf) -> Option<PathBuf> {
     if path.is_absolute() {
         Some(path)
     } else if directory == libc::AT_FDCWD {

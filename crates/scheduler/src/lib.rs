@@ -1,0 +1,110 @@
+//! Runs unmodified processes one thread at a time, in simulated time, in an order that a seed
+//! decides.
+//!
+//! [`start`] forks this process, and runs a function in the copy. That copy is the *harness*, and
+//! the thread of the function is its *driver*. The scheduler runs the harness and every command
+//! that it starts. The driver controls the time through a [`Controller`].
+//!
+//! The `policy` makes every decision, and has no I/O. `linux` carries them out with ptrace.
+//!
+//! This crate is internal, and has no stable API. Use the `sim` command.
+#![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "it runs real processes")]
+
+mod fork_lock;
+#[cfg_attr(
+    all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")),
+    path = "linux/mod.rs"
+)]
+#[cfg_attr(
+    not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))),
+    path = "other.rs"
+)]
+mod platform;
+#[deny(clippy::disallowed_types, clippy::disallowed_methods)]
+pub mod policy;
+pub mod random;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+pub use fork_lock::ForkBlocker;
+pub use platform::{Controller, Running, controller, start};
+use serde::{Deserialize, Serialize};
+
+/// With the programs and their files, this decides a run.
+#[derive(Clone, Debug, Default)]
+pub struct Settings {
+    /// See [`policy::has_long_delays`].
+    pub seed: u64,
+    /// It changes the random bytes that processes get, but not the schedule.
+    pub entropy_salt: u64,
+    /// The wall-clock time at the start, since 1970.
+    pub start_time: Duration,
+    /// Whether the processes need the network of this machine.
+    pub uses_host_network: bool,
+    /// See [`seedlog_clock::next_copy_number`].
+    pub copy_number: usize,
+    /// A file that gets a line for each system call of a command.
+    pub log: Option<PathBuf>,
+}
+
+/// Every thread but the driver waits.
+#[derive(Clone, Copy, Debug)]
+pub struct Idle {
+    /// When the first thread continues, or the first timer expires.
+    pub deadline: Option<Instant>,
+    /// The same for sleeps and delays, which must not end late.
+    pub exact_deadline: Option<Instant>,
+}
+
+/// Why a run may not repeat.
+#[derive(
+    Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, thiserror::Error,
+)]
+pub enum Disturbance {
+    #[error("this system forbids user namespaces, so process IDs and ports vary ({reason})")]
+    NoNamespaces { reason: String },
+    #[error("this system forbids turning off the randomization of memory addresses")]
+    RandomAddresses,
+    #[error("the server at {address} runs outside the test")]
+    OutsideServer { address: String },
+    #[error("a thread of {program} spins or computes for seconds without a system call")]
+    Spin { program: String },
+    #[error("{program} blocks in system call {number}, which is not simulated")]
+    BlockingCall { program: String, number: i64 },
+}
+
+/// What the scheduler has noticed so far.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Usage {
+    pub disturbances: BTreeSet<Disturbance>,
+    /// The first use of time that is not simulated.
+    pub unsupported: Option<String>,
+    /// For how long a command's connection to each outside server has prevented skipping.
+    pub outside_servers: BTreeMap<String, Duration>,
+    /// The CPU time of the scheduler and the live processes.
+    pub cpu_time: Duration,
+    pub real_time: Duration,
+}
+
+#[derive(Debug, Deserialize, Serialize, thiserror::Error)]
+pub enum Error {
+    #[error("the scheduler needs Linux on x86-64 or ARM64")]
+    Platform,
+    #[error("cannot set up namespaces: {0}")]
+    Namespaces(String),
+    #[error("the scheduler has failed: {0}")]
+    System(String),
+    #[error("the threads of the test itself wait for each other")]
+    Deadlock,
+    #[error("the process of the trial ended with {0}")]
+    Ended(String),
+}
+
+impl From<io::Error> for Error {
+    fn from(error: io::Error) -> Error {
+        Error::System(error.to_string())
+    }
+}

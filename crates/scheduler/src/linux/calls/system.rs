@@ -1,0 +1,158 @@
+//! What a command learns about the machine: the time, random bytes, the CPUs and their load.
+
+use std::fs::{self, File};
+use std::io::{Seek as _, SeekFrom};
+use std::os::fd::AsRawFd as _;
+
+use seedlog_ptrace::call::Call;
+use seedlog_ptrace::time::{Format, MICROSECOND, MILLISECOND, Nanos, SECOND, is_simulated};
+
+use super::{Handled, Outcome, SUCCESS, read_words, write_bytes};
+use crate::platform::clock;
+use crate::platform::state::Tracer;
+use crate::platform::sys::{from_size, to_size};
+use crate::policy::Work;
+
+/// With one CPU, runtimes would start fewer threads, and so hide races.
+const CPUS: u32 = 2;
+/// The CPU time of a process grows by this much whenever the process asks for it.
+const CPU_TICK: Nanos = 10 * MICROSECOND;
+/// The unit of `times`.
+const CLOCK_TICK: Nanos = 10 * MILLISECOND;
+const MAX_ENTROPY: u64 = 1 << 25;
+const RESIDENT_PAGES: &str = "10000";
+
+/// Replaces the counters in `/proc/PID/stat`. The fields are numbered as in proc(5).
+fn without_counters(stat: &str) -> Option<String> {
+    let (name, rest) = stat.rsplit_once(") ")?;
+    let fields = (3..).zip(rest.split(' ')).map(|(number, value)| match number {
+        10..=17 | 22 | 39 | 42 => "0",
+        24 => RESIDENT_PAGES,
+        _ => value,
+    });
+    Some(format!("{name}) {}", Vec::from_iter(fields).join(" ")))
+}
+
+impl Tracer {
+    fn cpu_time(&mut self, id: i32) -> Nanos {
+        let process = self.process_of(id);
+        process.cpu_time += CPU_TICK;
+        process.cpu_time
+    }
+
+    pub(super) fn read_time(&mut self, id: i32, call: Call) -> Outcome {
+        let memory = self.memory(id);
+        let page = self.process_of(id).inherited.page;
+        if clock::has_spent_reads(&memory, page) && self.policy.charge(id, Work::ClockReads) {
+            return Outcome::Wait;
+        }
+        let has_clock = call.number == libc::SYS_clock_gettime;
+        let clock = if has_clock { call.int(0) } else { libc::CLOCK_REALTIME };
+        let time =
+            if is_simulated(clock) { clock::read(clock, &memory, page) } else { self.cpu_time(id) };
+        if has_clock {
+            memory.set_words(call.arguments[1], Format::Timespec.encode(time));
+        } else if call.number == libc::SYS_gettimeofday {
+            memory.set_words(call.arguments[0], Format::Timeval.encode(time));
+            memory.set_words(call.arguments[1], [0]);
+        } else {
+            memory.set_words(call.arguments[0], [time / SECOND]);
+            return Outcome::Return(time / SECOND);
+        }
+        SUCCESS
+    }
+
+    pub(super) fn read_entropy(&mut self, id: i32, address: u64, length: u64) -> Handled {
+        let length = length.min(MAX_ENTROPY);
+        write_bytes(&self.memory(id), address, &self.thread(id).entropy.bytes(to_size(length)))?;
+        Ok(Outcome::Return(length.cast_signed()))
+    }
+
+    pub(super) fn read_usage(&mut self, id: i32, call: Call) -> Handled {
+        let memory = self.memory(id);
+        let [first, second, ..] = call.arguments;
+        if call.number == libc::SYS_times {
+            memory.set_words(first, [self.cpu_time(id) / CLOCK_TICK, 0, 0, 0]);
+            return Ok(Outcome::Return(self.now() / CLOCK_TICK));
+        } else if call.number == libc::SYS_getrusage {
+            write_bytes(&memory, second, &[0; 144])?;
+            memory.set_words(second, Format::Timeval.encode(self.cpu_time(id)));
+            return Ok(SUCCESS);
+        }
+        // `struct sysinfo` has the uptime, three loads, six sizes and the number of processes.
+        self.thread(id).tracee.execute(call)?;
+        let [_, _, _, _, total] = read_words(&memory, first)?;
+        memory.set_words(first, [self.now() / SECOND, 0, 0, 0, total, total / 2, 0, 0, 0, 0, 1]);
+        Ok(SUCCESS)
+    }
+
+    pub(super) fn describe_cpus(&self, id: i32, call: Call) -> Handled {
+        let memory = self.memory(id);
+        if call.number == libc::SYS_sched_getaffinity {
+            write_bytes(&memory, call.arguments[2], &((1_u64 << CPUS) - 1).to_ne_bytes())?;
+            return Ok(Outcome::Return(8));
+        }
+        for address in call.arguments[..2].iter().filter(|address| **address != 0) {
+            write_bytes(&memory, *address, &[0; 4])?;
+        }
+        Ok(SUCCESS)
+    }
+
+    /// Returns the simulated content of a file in `/proc` or `/sys`. `copy` is a path to read it.
+    fn generated_content(&mut self, id: i32, path: &str, copy: &str) -> Option<String> {
+        Some(match path {
+            "/sys/devices/system/cpu/online" | "/sys/devices/system/cpu/possible" => {
+                format!("0-{}\n", CPUS - 1)
+            }
+            "/proc/uptime" => {
+                format!("{}.{:02} 0.00\n", self.now() / SECOND, self.now() % SECOND / CLOCK_TICK)
+            }
+            "/proc/loadavg" => "0.00 0.00 0.00 1/1 1\n".into(),
+            "/proc/stat" => {
+                let times = format!("1 0 1 {} 0 0 0 0 0 0", self.now() / CLOCK_TICK);
+                let cpus = String::from_iter((0..CPUS).map(|cpu| format!("cpu{cpu} {times}\n")));
+                format!(
+                    "cpu  {times}\n{cpus}ctxt 0\nbtime {}\n",
+                    self.readings.wall_offset / SECOND
+                )
+            }
+            "/proc/sys/kernel/random/uuid" => {
+                let entropy = &mut self.thread(id).entropy;
+                let digit = |place| {
+                    if place == 'x' {
+                        format!("{:x}", entropy.below(16))
+                    } else {
+                        String::from(place)
+                    }
+                };
+                "xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx\n".chars().map(digit).collect()
+            }
+            _ => match path.strip_prefix("/proc/")?.rsplit_once('/')?.1 {
+                "stat" => without_counters(&fs::read_to_string(copy).ok()?)?,
+                "statm" => format!("100000 {RESIDENT_PAGES} 1000 100 0 10000 0\n"),
+                "schedstat" => "0 0 0\n".into(),
+                _ => return None,
+            },
+        })
+    }
+
+    pub(super) fn read_generated(
+        &mut self,
+        id: i32,
+        mut file: &File,
+        address: u64,
+        length: u64,
+    ) -> Handled {
+        let copy = format!("/proc/self/fd/{}", file.as_raw_fd());
+        let path = fs::read_link(&copy).unwrap_or_default();
+        let Some(content) = self.generated_content(id, &path.to_string_lossy(), &copy) else {
+            return Ok(Outcome::Run);
+        };
+        let position = file.stream_position()?;
+        let rest = content.as_bytes().get(to_size(position)..).unwrap_or_default();
+        let count = from_size(rest.len()).min(length);
+        write_bytes(&self.memory(id), address, &rest[..to_size(count)])?;
+        file.seek(SeekFrom::Start(position + count))?;
+        Ok(Outcome::Return(count.cast_signed()))
+    }
+}

@@ -1,0 +1,100 @@
+//! The time that a process reads without a system call.
+//!
+//! Each process has a page of its own. The tracer writes it before a turn, and reads it afterward.
+//! Every read advances the clocks a little, so that timestamps differ. That never moves a deadline
+//! or another step.
+
+use std::mem::offset_of;
+use std::sync::atomic::AtomicI64;
+
+use seedlog_ptrace::procfs::Memory;
+use seedlog_ptrace::time::{MICROSECOND, Nanos};
+
+use super::arch::WALL_CLOCKS;
+use super::sys::from_size;
+use crate::policy::MAX_CLOCK_READS;
+
+pub const PAGE_SIZE: u64 = 4_096;
+/// Where the page has room for the arguments of calls that the tracer makes for a thread.
+pub const SCRATCH: u64 = 128;
+
+/// The stub knows the offsets of the first five fields. Only the harness has the others.
+#[repr(C)]
+pub struct Page {
+    monotonic: AtomicI64,
+    monotonic_tick: AtomicI64,
+    wall: AtomicI64,
+    wall_tick: AtomicI64,
+    /// When it is negative, the stub makes a system call.
+    reads_left: AtomicI64,
+    pub skipped: AtomicI64,
+    pub has_outside_server: AtomicI64,
+    pub has_unsupported_use: AtomicI64,
+    rest: [AtomicI64; 504],
+}
+
+/// The page of the tracer and of the harness, which do not begin with `execve`.
+pub static OWN_PAGE: Page = Page {
+    monotonic: AtomicI64::new(0),
+    monotonic_tick: AtomicI64::new(0),
+    wall: AtomicI64::new(0),
+    wall_tick: AtomicI64::new(0),
+    reads_left: AtomicI64::new(i64::MAX),
+    skipped: AtomicI64::new(0),
+    has_outside_server: AtomicI64::new(0),
+    has_unsupported_use: AtomicI64::new(0),
+    rest: [const { AtomicI64::new(0) }; 504],
+};
+
+pub fn own_page_address() -> u64 {
+    from_size(std::ptr::from_ref(&OWN_PAGE).expose_provenance())
+}
+
+pub fn is_wall_clock(clock: i32) -> bool {
+    (0..32).contains(&clock) && WALL_CLOCKS >> clock & 1 == 1
+}
+
+/// The latest values that a command has read.
+pub struct Readings {
+    /// How far the wall clock is ahead of the monotonic one.
+    pub wall_offset: Nanos,
+    monotonic: Nanos,
+    wall: Nanos,
+}
+
+impl Readings {
+    pub const fn new(wall_offset: Nanos) -> Readings {
+        Readings { wall_offset, monotonic: 0, wall: 0 }
+    }
+
+    pub fn begin_turn(&mut self, now: Nanos, memory: &Memory, page: u64) {
+        self.monotonic = self.monotonic.max(now);
+        self.wall = self.wall.max(now + self.wall_offset);
+        memory.set_words(page, [self.monotonic, 1, self.wall, MICROSECOND, MAX_CLOCK_READS]);
+    }
+
+    pub fn end_turn(&mut self, memory: &Memory, page: u64) {
+        if let Some([monotonic, _, wall]) = memory.words(page) {
+            self.monotonic = self.monotonic.max(monotonic);
+            self.wall = self.wall.max(wall);
+        }
+    }
+
+    /// Converts a time of any clock to the monotonic one.
+    pub fn to_monotonic(&self, clock: i32, time: Nanos) -> Nanos {
+        if is_wall_clock(clock) { time - self.wall_offset } else { time }
+    }
+}
+
+/// Reads a clock as the stub does.
+pub fn read(clock: i32, memory: &Memory, page: u64) -> Nanos {
+    let address =
+        if is_wall_clock(clock) { page + from_size(offset_of!(Page, wall)) } else { page };
+    let [time, tick] = memory.words(address).unwrap_or_default();
+    memory.set_words(address, [time + tick]);
+    time + tick
+}
+
+pub fn has_spent_reads(memory: &Memory, page: u64) -> bool {
+    memory.words(page + from_size(offset_of!(Page, reads_left))).is_some_and(|[left]| left < 0)
+}

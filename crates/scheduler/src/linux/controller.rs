@@ -1,0 +1,181 @@
+//! How the harness controls its scheduler.
+
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::time::{Duration, Instant};
+
+use seedlog_clock::{Observer, Peer, Scheduler, lock};
+use seedlog_ptrace::time::{from_duration, to_duration};
+
+use super::clock::OWN_PAGE;
+use super::protocol::{self, Access, Attempt};
+use super::sys::{SharedFlag, call_tracer, from_size, to_size};
+use crate::{Idle, Usage};
+
+/// The timeouts of servers are late by at most this much while no client waits for them.
+const IDLE_SERVER_INTERVAL: Duration = Duration::from_secs(5);
+/// Otherwise it is the longest of these for which the latest client has waited, or the last.
+const SERVER_INTERVALS: [Duration; 3] =
+    [Duration::from_secs(1), Duration::from_millis(100), Duration::from_millis(10)];
+
+static CONTROLLER: OnceLock<Controller> = OnceLock::new();
+
+/// Returns the controller if this process is a harness.
+pub fn controller() -> Option<&'static Controller> {
+    CONTROLLER.get()
+}
+
+struct ServerRequest {
+    sent: Instant,
+    is_open: Weak<()>,
+}
+
+pub struct Controller {
+    channel: UnixStream,
+    is_aborted: Arc<SharedFlag>,
+    copy_number: usize,
+    /// Each clone is a hold.
+    holds: Arc<()>,
+    server_requests: Mutex<Vec<ServerRequest>>,
+    observers: Mutex<Vec<Arc<dyn Observer>>>,
+}
+
+impl Controller {
+    pub(super) fn install(
+        channel: UnixStream,
+        is_aborted: Arc<SharedFlag>,
+        copy_number: usize,
+    ) -> &'static Controller {
+        let controller = CONTROLLER.get_or_init(|| Controller {
+            channel,
+            is_aborted,
+            copy_number,
+            holds: Arc::default(),
+            server_requests: Mutex::default(),
+            observers: Mutex::default(),
+        });
+        seedlog_clock::set_scheduler(controller);
+        std::thread::spawn(|| controller.serve_observers());
+        controller
+    }
+
+    fn serve_observers(&self) {
+        let mut response = vec![0; protocol::MAX_RESPONSE];
+        let mut is_allowed = false;
+        let path = |bytes| PathBuf::from(OsString::from_vec(bytes));
+        loop {
+            let length = call_tracer(protocol::NEXT_ATTEMPT, [is_allowed.into(), 0], &mut response);
+            let Attempt { observer, access } =
+                serde_json::from_slice(&response[..length]).expect("the tracer sends an attempt");
+            let observer = lock(&self.observers)[to_size(observer) - 1].clone();
+            is_allowed = match access {
+                Access::Internet(address) => observer.allows_connection(&Peer::Internet(address)),
+                Access::UnixSocket(name) => observer.allows_connection(&Peer::Unix(path(name))),
+                Access::File(name) => {
+                    observer.writes_file(&path(name));
+                    true
+                }
+            };
+        }
+    }
+
+    /// Returns the connection to the parent process. While a thread waits for it, no other thread
+    /// runs and no time passes.
+    pub const fn channel(&self) -> &UnixStream {
+        &self.channel
+    }
+
+    /// Returns whether the parent process has called [`Running::abort`](super::Running::abort).
+    pub fn is_aborted(&self) -> bool {
+        self.is_aborted.get().load(Ordering::Relaxed)
+    }
+
+    fn server_interval(&self) -> Duration {
+        let mut requests = lock(&self.server_requests);
+        requests.retain(|request| request.is_open.strong_count() > 0);
+        let Some(waited) = requests.last().map(|request| request.sent.elapsed()) else {
+            return IDLE_SERVER_INTERVAL;
+        };
+        let [.., shortest] = SERVER_INTERVALS;
+        SERVER_INTERVALS.into_iter().find(|interval| *interval <= waited).unwrap_or(shortest)
+    }
+
+    /// Lets the other threads run until all of them wait. That takes at most a millisecond of
+    /// simulated time. Returns `None` if no time may be skipped now.
+    pub fn idle(&self) -> Option<Idle> {
+        let mut response = [[0; 8]; 2];
+        loop {
+            let interval = self.server_interval();
+            let values = [from_duration(interval).cast_unsigned(), 0];
+            let length = call_tracer(protocol::AWAIT_IDLE, values, response.as_flattened_mut());
+            if length == 0 || Arc::strong_count(&self.holds) > 1 {
+                return None;
+            } else if self.server_interval() >= interval {
+                break;
+            }
+        }
+        let now = Instant::now();
+        let [deadline, exact_deadline] = response
+            .map(i64::from_ne_bytes)
+            .map(|remaining| (remaining > 0).then(|| now + to_duration(remaining)));
+        Some(Idle { deadline, exact_deadline })
+    }
+
+    /// Returns the time that has passed in [`Controller::idle`], or was skipped.
+    pub fn skipped(&self) -> Duration {
+        to_duration(OWN_PAGE.skipped.load(Ordering::Relaxed))
+    }
+
+    /// Returns whether [`Usage::outside_servers`] has any.
+    pub fn has_outside_server(&self) -> bool {
+        OWN_PAGE.has_outside_server.load(Ordering::Relaxed) != 0
+    }
+
+    /// Returns whether [`Usage::unsupported`] is set.
+    pub fn has_unsupported_use(&self) -> bool {
+        OWN_PAGE.has_unsupported_use.load(Ordering::Relaxed) != 0
+    }
+
+    pub fn usage(&self) -> Usage {
+        let mut response = vec![0; protocol::MAX_RESPONSE];
+        let length = call_tracer(protocol::USAGE, [0; 2], &mut response);
+        serde_json::from_slice(&response[..length]).expect("the tracer sends the usage")
+    }
+}
+
+impl Scheduler for Controller {
+    fn prepare_command(&self, is_server: bool, observer: Option<Arc<dyn Observer>>) {
+        let number = observer.map_or(0, |observer| {
+            let mut observers = lock(&self.observers);
+            observers.push(observer);
+            observers.len()
+        });
+        call_tracer(protocol::PREPARE_COMMAND, [is_server.into(), from_size(number)], &mut []);
+    }
+
+    fn hold(&self) -> Arc<()> {
+        self.holds.clone()
+    }
+
+    fn await_server(&self) -> Arc<()> {
+        let guard = Arc::default();
+        let request = ServerRequest { sent: Instant::now(), is_open: Arc::downgrade(&guard) };
+        lock(&self.server_requests).push(request);
+        guard
+    }
+
+    fn skip_to(&self, time: Instant) {
+        let length = from_duration(time.saturating_duration_since(Instant::now()));
+        if length > 0 {
+            call_tracer(protocol::SKIP, [length.cast_unsigned(), 0], &mut []);
+        }
+    }
+
+    fn copy_number(&self) -> usize {
+        self.copy_number
+    }
+}

@@ -1,0 +1,83 @@
+//! The seccomp filter. It stops a thread at every call that is not known to be harmless.
+
+use libc::{BPF_ALU, BPF_AND, BPF_JEQ, BPF_JSET, BPF_RET, sock_filter};
+use seedlog_ptrace::bpf::{Program, allow, load_low, statement, stop};
+use seedlog_ptrace::numbers;
+use seedlog_ptrace::writes::WRITING;
+
+/// The bits of an `ioctl` request that name its driver, and their value for seccomp.
+const IOCTL_TYPE: u32 = 0xff00;
+const SECCOMP_IOCTL: u32 = 0x2100;
+
+/// These are frequent, never wait, and depend on neither time nor chance.
+const UNTRACED: &[i64] = &[
+    libc::SYS_mmap,
+    libc::SYS_munmap,
+    libc::SYS_mprotect,
+    libc::SYS_mremap,
+    libc::SYS_madvise,
+    libc::SYS_brk,
+    libc::SYS_rt_sigprocmask,
+    libc::SYS_rt_sigreturn,
+    libc::SYS_sigaltstack,
+    libc::SYS_close,
+    libc::SYS_dup,
+    libc::SYS_lseek,
+    libc::SYS_pread64,
+    libc::SYS_copy_file_range,
+    libc::SYS_fchmod,
+    libc::SYS_fchown,
+    libc::SYS_fchownat,
+    libc::SYS_unlinkat,
+    numbers::ACCESS,
+    libc::SYS_faccessat,
+    numbers::READLINK,
+    libc::SYS_readlinkat,
+    libc::SYS_getdents64,
+    libc::SYS_getcwd,
+    libc::SYS_getpid,
+    libc::SYS_gettid,
+    libc::SYS_getuid,
+    libc::SYS_geteuid,
+    libc::SYS_getgid,
+    libc::SYS_getegid,
+    libc::SYS_prctl,
+    libc::SYS_prlimit64,
+    libc::SYS_set_robust_list,
+    libc::SYS_epoll_ctl,
+    libc::SYS_getsockname,
+    libc::SYS_getpeername,
+    libc::SYS_getsockopt,
+];
+
+fn stop_if(argument: u32, test: u32, values: &[i32]) -> Vec<sock_filter> {
+    let mut program = Program::default().then(load_low(argument));
+    for value in values {
+        program = program.when(test, value.cast_unsigned(), &[stop()]);
+    }
+    program.then(allow()).0
+}
+
+pub fn build() -> Vec<sock_filter> {
+    let absent = statement(BPF_RET, libc::SECCOMP_RET_ERRNO | libc::ENOSYS.cast_unsigned());
+    let ioctl = Program::default()
+        .then(load_low(1))
+        .then(statement(BPF_ALU | BPF_AND, IOCTL_TYPE))
+        .when(BPF_JEQ, SECCOMP_IOCTL, &[stop()])
+        .then(allow());
+    let wait = Program::default()
+        .then(load_low(2))
+        .when(BPF_JSET, libc::WNOHANG.cast_unsigned(), &[allow()])
+        .then(stop());
+    let mut program = Program::for_native_calls(absent)
+        .on_call(libc::SYS_openat, &stop_if(2, BPF_JSET, &[WRITING]))
+        .on_call(numbers::OPEN, &stop_if(1, BPF_JSET, &[WRITING]))
+        .on_call(libc::SYS_fcntl, &stop_if(1, BPF_JEQ, &[libc::F_SETLKW, libc::F_OFD_SETLKW]))
+        .on_call(libc::SYS_rt_sigaction, &stop_if(0, BPF_JEQ, &[libc::SIGSEGV]))
+        .on_call(libc::SYS_ioctl, &ioctl.0)
+        .on_call(libc::SYS_wait4, &wait.0);
+    for number in UNTRACED {
+        program = program.on_call(*number, &[allow()]);
+    }
+    program.then(stop()).0
+}

@@ -1,0 +1,213 @@
+//! The main loop, which runs one thread at a time.
+
+use std::fmt::Arguments;
+use std::io::{self, Write as _};
+use std::os::unix::process::ExitStatusExt as _;
+use std::process::ExitStatus;
+
+use seedlog_ptrace::procfs;
+use seedlog_ptrace::sys::{Request, event_thread, ptrace, signal_code};
+
+use super::arch::{BLOCKED_COUNTER, Registers};
+use super::calls::{LISTENER_MARK, Outcome, work_of};
+use super::clock;
+use super::state::Tracer;
+use super::thread::Progress;
+use super::tracee::Place;
+use super::watchdog::{self, Stop};
+use crate::Error;
+use crate::policy::{Class, START, STEP, Work};
+
+const FAULT_SIGNALS: [i32; 5] =
+    [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Turn {
+    Continues,
+    Ends,
+}
+
+impl Turn {
+    const fn ends_if(condition: bool) -> Turn {
+        if condition { Turn::Ends } else { Turn::Continues }
+    }
+}
+
+impl Tracer {
+    /// Runs until the harness has exited, and kills all other processes.
+    pub fn run(mut self) -> Result<(), Error> {
+        let _alarm = watchdog::start()?;
+        let result = self.run_harness();
+        while let Some(process) = self.processes.keys().next_back().copied() {
+            self.kill_process(process);
+        }
+        let status = result?;
+        if status.success() { Ok(()) } else { Err(Error::Ended(status.to_string())) }
+    }
+
+    fn run_harness(&mut self) -> Result<ExitStatus, Error> {
+        self.watch_dns()?;
+        loop {
+            if let Some(status) = self.harness_status {
+                return Ok(ExitStatus::from_raw(status));
+            }
+            self.wake_ready_threads()?;
+            match self.policy.choose() {
+                Some(timer @ ..0) => self.expire_timer(timer),
+                Some(thread) => self.run_turn(thread)?,
+                None => self.pass_time()?,
+            }
+        }
+    }
+
+    /// Gives a thread's process the current time.
+    pub fn write_clock(&mut self, id: i32) {
+        let thread = &self.threads[&id];
+        let process = &self.processes[&thread.process];
+        let page = process.inherited.page;
+        let now = self.now();
+        if thread.class != Class::Harness {
+            return self.readings.begin_turn(now, &process.memory, page);
+        }
+        let has_outside_server = !self.usage.outside_servers.is_empty();
+        let has_unsupported_use = self.usage.unsupported.is_some();
+        let words = [
+            now,
+            0,
+            self.wall_time(),
+            0,
+            i64::MAX,
+            self.skipped,
+            has_outside_server.into(),
+            has_unsupported_use.into(),
+        ];
+        process.memory.set_words(page, words);
+    }
+
+    fn run_turn(&mut self, id: i32) -> io::Result<()> {
+        let process = self.thread(id).process;
+        if id == self.harness {
+            self.driver_ran_at = self.now();
+        }
+        self.spinning.remove(&id);
+        self.unwatch(id);
+        self.write_clock(id);
+        let result = self.run_calls(id);
+        if process != self.harness
+            && let Some(process) = self.processes.get(&process)
+        {
+            self.readings.end_turn(&process.memory, process.inherited.page);
+        }
+        if result.is_err() {
+            // Any request fails for a process that was killed from outside.
+            self.reap_killed_processes();
+        }
+        if self.processes.contains_key(&process) { result } else { Ok(()) }
+    }
+
+    fn run_calls(&mut self, id: i32) -> io::Result<()> {
+        while self.settle_call(id)? == Turn::Continues && self.resume(id)? == Turn::Continues {}
+        Ok(())
+    }
+
+    /// Writes a line about a thread of a command to the debug log.
+    pub fn log(&mut self, id: i32, text: Arguments<'_>) {
+        if let Some(log) = &mut self.log
+            && let Some(thread) = self.threads.get(&id).filter(|it| it.class != Class::Harness)
+        {
+            let steps = (self.policy.now() - START) / STEP;
+            let name = thread.key >> 40;
+            let _ = writeln!(log, "{}.{} ms thread {name:06x} {text}", steps / 10, steps % 10);
+        }
+    }
+
+    /// Handles the call at which a thread has stopped, if there is one.
+    fn settle_call(&mut self, id: i32) -> io::Result<Turn> {
+        let tracee = &self.thread(id).tracee;
+        if tracee.place == Place::Code {
+            return Ok(Turn::Continues);
+        }
+        let call = tracee.call();
+        let outcome = self.handle_call(id, call)?;
+        self.log(id, format_args!("call {}: {outcome:?}", call.number));
+        match outcome {
+            Outcome::Run => self.thread(id).tracee.allow()?,
+            Outcome::Return(result) => self.thread(id).tracee.finish(result)?,
+            Outcome::Wait => return Ok(Turn::Ends),
+        }
+        Ok(Turn::Continues)
+    }
+
+    /// Runs a thread until its next system call.
+    fn resume(&mut self, id: i32) -> io::Result<Turn> {
+        let mut signal = 0;
+        loop {
+            let status = match self.thread(id).pending_status.take() {
+                Some(status) => status,
+                None => {
+                    ptrace(Request::Continue, id, signal)?;
+                    match self.await_stop(id)? {
+                        Stop::Status(status) => status,
+                        Stop::Postponed => return Ok(Turn::Ends),
+                    }
+                }
+            };
+            signal = 0;
+            match status >> 16 {
+                event if !libc::WIFSTOPPED(status) || event == libc::PTRACE_EVENT_EXIT => {
+                    self.handle_exit(id, status);
+                    return Ok(Turn::Ends);
+                }
+                libc::PTRACE_EVENT_SECCOMP => return self.enter_call(id),
+                libc::PTRACE_EVENT_EXEC => return self.handle_exec(id).map(|()| Turn::Ends),
+                libc::PTRACE_EVENT_VFORK => return self.handle_vfork(id).map(|()| Turn::Ends),
+                libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK => drop(self.add_child(id)?),
+                0 if libc::WSTOPSIG(status) == libc::SIGSEGV && self.emulate_counter(id)? => {
+                    return Ok(Turn::ends_if(self.policy.charge(id, Work::Call)));
+                }
+                0 => {
+                    signal = libc::WSTOPSIG(status);
+                    self.log(id, format_args!("signal {signal}"));
+                    if self.is_fatal_fault_of_init(id, signal)? {
+                        let process = self.thread(id).process;
+                        self.kill_process(process);
+                        return Ok(Turn::Ends);
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn enter_call(&mut self, id: i32) -> io::Result<Turn> {
+        let has_listener = self.process_of(id).inherited.listener.is_some();
+        let needs_listener = has_listener && event_thread(id)? == LISTENER_MARK;
+        let thread = self.thread(id);
+        thread.tracee.enter()?;
+        thread.progress = Progress { needs_listener, ..Progress::default() };
+        let work = work_of(thread.tracee.call().number);
+        Ok(Turn::ends_if(self.policy.charge(id, work)))
+    }
+
+    /// Executes the instruction at which a thread has faulted, if it reads the counter.
+    fn emulate_counter(&mut self, id: i32) -> io::Result<bool> {
+        let process = self.process_of(id);
+        let now = clock::read(libc::CLOCK_MONOTONIC, &process.memory, process.inherited.page);
+        let Some(registers) = Registers::read(id)?.after_counter(&process.memory, now) else {
+            return Ok(false);
+        };
+        // The kernel removes the handler of a signal that a fault raises while it is blocked.
+        if process.inherited.handles_faults && !procfs::handles(id, libc::SIGSEGV)? {
+            self.note_unsupported(id, BLOCKED_COUNTER);
+        }
+        registers.write(id).map(|()| true)
+    }
+
+    /// The kernel lets a traced PID 1 survive a fault, which it would then repeat forever.
+    fn is_fatal_fault_of_init(&mut self, id: i32, signal: i32) -> io::Result<bool> {
+        Ok(self.process_of(id).is_init
+            && FAULT_SIGNALS.contains(&signal)
+            && !procfs::handles(id, signal)?
+            && signal_code(id)? > 0)
+    }
+}

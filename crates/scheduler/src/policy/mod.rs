@@ -1,0 +1,265 @@
+//! Decides which thread runs next, and how much simulated time its work takes.
+//!
+//! Time advances in steps, and only while no thread can run. Within a step, each thread runs until
+//! it waits or is delayed, as if it had a CPU of its own. Files, locks and logs usually take no
+//! time, so they do not move anything else. The `work` of a thread decides on its delays.
+
+#[cfg(test)]
+mod tests;
+mod work;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use self::work::Workload;
+pub use self::work::{MAX_CLOCK_READS, Work, has_long_delays};
+
+/// A duration, or a time on the monotonic clock.
+pub type Nanos = i64;
+/// A thread, or a timer. Its value has no effect on any decision.
+pub type Id = i32;
+
+pub const MILLISECOND: Nanos = 1_000_000;
+/// The time is always a multiple of this.
+pub const STEP: Nanos = MILLISECOND / 10;
+/// The monotonic time at the start.
+pub const START: Nanos = 100_000_000 * MILLISECOND;
+/// A server's wait up to this length is part of its work, and so is never late.
+const SHORT_SERVER_WAIT: Nanos = MILLISECOND;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Class {
+    /// It runs before all others, takes no time and draws no numbers. So the number of its system
+    /// calls, which depends on the state of the process before the fork, changes nothing.
+    Harness,
+    Application,
+    /// Its timeouts expire together, and may be late.
+    Server,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Precision {
+    Exact,
+    /// The driver may skip past it.
+    MayBeLate,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Entry {
+    at: Nanos,
+    rank: u64,
+    id: Id,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Queue {
+    Exact,
+    Timeouts,
+    Servers,
+}
+
+#[derive(Clone, Copy)]
+struct Position {
+    queue: Queue,
+    entry: Entry,
+}
+
+struct Thread {
+    class: Class,
+    workload: Workload,
+    is_waiting: bool,
+    is_paused: bool,
+    /// Whether its turn has come during a pause.
+    is_overdue: bool,
+    position: Option<Position>,
+}
+
+/// When the next threads continue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Deadlines {
+    pub first: Option<Nanos>,
+    pub first_exact: Option<Nanos>,
+}
+
+pub struct Policy {
+    seed: u64,
+    now: Nanos,
+    threads: BTreeMap<Id, Thread>,
+    /// These run before all others, in order.
+    urgent: VecDeque<Id>,
+    exact: BTreeSet<Entry>,
+    timeouts: BTreeSet<Entry>,
+    servers: BTreeSet<Entry>,
+    /// The timeouts of servers expire at multiples of this.
+    server_interval: Nanos,
+}
+
+pub const fn round_up(time: Nanos, unit: Nanos) -> Nanos {
+    (time + unit - 1) / unit * unit
+}
+
+impl Policy {
+    pub const fn new(seed: u64) -> Policy {
+        Policy {
+            seed,
+            now: START,
+            threads: BTreeMap::new(),
+            urgent: VecDeque::new(),
+            exact: BTreeSet::new(),
+            timeouts: BTreeSet::new(),
+            servers: BTreeSet::new(),
+            server_interval: STEP,
+        }
+    }
+
+    pub const fn now(&self) -> Nanos {
+        self.now
+    }
+
+    /// Adds a waiting thread, or replaces one. `key` must be the same for it in every run.
+    pub fn add(&mut self, id: Id, class: Class, key: u64) {
+        self.remove(id);
+        let thread = Thread {
+            class,
+            workload: Workload::new(self.seed, key, class),
+            is_waiting: true,
+            is_paused: false,
+            is_overdue: false,
+            position: None,
+        };
+        self.threads.insert(id, thread);
+    }
+
+    pub fn remove(&mut self, id: Id) {
+        self.dequeue(id);
+        self.threads.remove(&id);
+    }
+
+    const fn queue(&mut self, queue: Queue) -> &mut BTreeSet<Entry> {
+        match queue {
+            Queue::Exact => &mut self.exact,
+            Queue::Timeouts => &mut self.timeouts,
+            Queue::Servers => &mut self.servers,
+        }
+    }
+
+    /// Takes a thread out of all queues, and ends its wait.
+    fn dequeue(&mut self, id: Id) {
+        self.urgent.retain(|other| *other != id);
+        let Some(thread) = self.threads.get_mut(&id) else { return };
+        thread.is_waiting = false;
+        if let Some(Position { queue, entry }) = thread.position.take() {
+            self.queue(queue).remove(&entry);
+        }
+    }
+
+    fn enqueue(&mut self, id: Id, queue: Queue, at: Nanos) {
+        self.dequeue(id);
+        let Some(thread) = self.threads.get_mut(&id) else { return };
+        let entry = Entry { at, rank: thread.workload.rank(at), id };
+        thread.position = Some(Position { queue, entry });
+        self.queue(queue).insert(entry);
+    }
+
+    /// Makes a thread wait until it is woken, or until the first step after its deadline.
+    pub fn wait(&mut self, id: Id, deadline: Option<Nanos>, precision: Precision) {
+        self.dequeue(id);
+        let Some(class) = self.threads.get(&id).map(|thread| thread.class) else { return };
+        if let Some(deadline) = deadline {
+            let queue = match precision {
+                _ if class == Class::Server && deadline > self.now + SHORT_SERVER_WAIT => {
+                    Queue::Servers
+                }
+                Precision::Exact => Queue::Exact,
+                Precision::MayBeLate => Queue::Timeouts,
+            };
+            self.enqueue(id, queue, round_up(deadline.max(self.now) + 1, STEP));
+        }
+        self.threads.entry(id).and_modify(|thread| thread.is_waiting = true);
+    }
+
+    /// Ends the wait of a thread. It does not end a delay.
+    pub fn wake(&mut self, id: Id) {
+        if self.threads.get(&id).is_some_and(|thread| thread.is_waiting) {
+            self.make_ready(id);
+        }
+    }
+
+    /// Lets a thread continue in this step.
+    pub fn make_ready(&mut self, id: Id) {
+        if self.threads.get(&id).is_some_and(|thread| thread.class == Class::Harness) {
+            self.dequeue(id);
+            self.urgent.push_back(id);
+        } else {
+            self.enqueue(id, Queue::Exact, self.now);
+        }
+    }
+
+    /// Lets a thread continue before all others, so that it is the one to take a signal.
+    pub fn run_next(&mut self, id: Id) {
+        self.dequeue(id);
+        self.urgent.push_front(id);
+    }
+
+    pub fn delay(&mut self, id: Id, time: Nanos) {
+        self.enqueue(id, Queue::Exact, round_up(self.now + time, STEP));
+    }
+
+    /// Counts some work of the running thread. Returns whether that has delayed the thread.
+    pub fn charge(&mut self, id: Id, work: Work) -> bool {
+        let thread = self.threads.get_mut(&id);
+        let Some(delay) = thread.and_then(|thread| thread.workload.add(self.now, work)) else {
+            return false;
+        };
+        let queue =
+            if delay.precision == Precision::Exact { Queue::Exact } else { Queue::Timeouts };
+        self.enqueue(id, queue, self.now + delay.time);
+        true
+    }
+
+    pub fn set_paused(&mut self, id: Id, is_paused: bool) {
+        let Some(thread) = self.threads.get_mut(&id) else { return };
+        thread.is_paused = is_paused;
+        if !is_paused && std::mem::take(&mut thread.is_overdue) {
+            self.make_ready(id);
+        }
+    }
+
+    pub fn set_server_interval(&mut self, interval: Nanos) {
+        self.server_interval = round_up(interval.max(1), STEP);
+    }
+
+    fn first_server(&self) -> Option<Entry> {
+        let entry = *self.servers.first()?;
+        Some(Entry { at: round_up(entry.at, self.server_interval), ..entry })
+    }
+
+    fn first(&self) -> Option<Entry> {
+        let others = self.exact.first().into_iter().chain(self.timeouts.first()).copied();
+        others.chain(self.first_server()).min()
+    }
+
+    /// Returns the thread that runs now, if any can.
+    pub fn choose(&mut self) -> Option<Id> {
+        loop {
+            let due = || self.first().filter(|entry| entry.at <= self.now).map(|entry| entry.id);
+            let id = self.urgent.front().copied().or_else(due)?;
+            self.dequeue(id);
+            match self.threads.get_mut(&id) {
+                Some(thread) if thread.is_paused => thread.is_overdue = true,
+                Some(_) => return Some(id),
+                None => {}
+            }
+        }
+    }
+
+    pub fn deadlines(&self) -> Deadlines {
+        Deadlines {
+            first: self.first().map(|entry| entry.at),
+            first_exact: self.exact.first().map(|entry| entry.at),
+        }
+    }
+
+    pub fn advance_to(&mut self, time: Nanos) {
+        self.now = self.now.max(round_up(time, STEP));
+    }
+}

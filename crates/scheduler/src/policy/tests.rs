@@ -1,0 +1,122 @@
+//! Runs model threads, which are lists of instructions.
+
+use super::*;
+
+#[derive(Clone, Copy)]
+enum Instruction {
+    Do(Work),
+    Sleep(Nanos),
+    Load,
+    /// Stores the loaded value plus one.
+    Store,
+}
+
+use Instruction::{Do, Load, Sleep, Store};
+
+#[derive(Debug, PartialEq, Eq)]
+struct Stored {
+    at: Nanos,
+    thread: usize,
+    value: usize,
+}
+
+/// Returns the stores to a shared counter. `ids` has the ID of each program.
+fn run(seed: u64, ids: &[Id], programs: &[Vec<Instruction>]) -> Vec<Stored> {
+    let mut policy = Policy::new(seed);
+    for (key, id) in (0..).zip(ids) {
+        policy.add(*id, Class::Application, key);
+        policy.wake(*id);
+    }
+    let mut remaining = Vec::from_iter(programs.iter().map(|program| program.iter()));
+    let mut loaded = vec![0; ids.len()];
+    let mut stores: Vec<Stored> = Vec::new();
+    while let Some(time) = policy.deadlines().first {
+        policy.advance_to(time);
+        let id = policy.choose().unwrap();
+        let thread = ids.iter().position(|other| *other == id).unwrap();
+        for instruction in &mut remaining[thread] {
+            match *instruction {
+                Do(work) if policy.charge(id, work) => break,
+                Do(_) => {}
+                Sleep(length) => {
+                    policy.wait(id, Some(time + length), Precision::Exact);
+                    break;
+                }
+                Load => loaded[thread] = stores.last().map_or(0, |last| last.value),
+                Store => stores.push(Stored { at: time, thread, value: loaded[thread] + 1 }),
+            }
+        }
+    }
+    stores
+}
+
+fn workers(round: &[Instruction]) -> [Vec<Instruction>; 2] {
+    [3, 7].map(|pause| [&[Sleep(pause * MILLISECOND)], round].concat().repeat(20))
+}
+
+#[test]
+fn the_seed_decides_the_order_and_the_thread_ids_do_not() {
+    let programs = workers(&[Do(Work::Call), Do(Work::Send), Store]);
+    for seed in 0..20 {
+        assert_eq!(run(seed, &[1, 2], &programs), run(seed, &[90, 7], &programs));
+        assert_ne!(run(seed, &[1, 2], &programs), run(seed + 2, &[1, 2], &programs));
+    }
+}
+
+#[test]
+fn files_and_log_lines_change_nothing_without_long_delays() {
+    let plain = workers(&[Do(Work::Send), Store]);
+    let mut changed = workers(&[Do(Work::Call), Do(Work::Send), Do(Work::Call), Store]);
+    changed[0].splice(..0, [Do(Work::File); 3_000]);
+    for seed in (0..20).filter(|seed| !has_long_delays(*seed)) {
+        assert_eq!(run(seed, &[1, 2], &plain), run(seed, &[1, 2], &changed));
+    }
+}
+
+#[test]
+fn long_delays_expose_a_race_around_a_system_call() {
+    let programs = workers(&[Load, Do(Work::Call), Store]);
+    let loses_update = |seed: &u64| run(*seed, &[1, 2], &programs).last().unwrap().value < 40;
+    assert!((0..100).filter(|seed| has_long_delays(*seed)).filter(loses_update).count() > 15);
+}
+
+#[test]
+fn a_thread_that_polls_lets_the_time_pass() {
+    let poller = [vec![Do(Work::Call); 10_000], vec![Store]].concat();
+    let stores = run(0, &[1, 2], &[poller, vec![Sleep(5 * MILLISECOND), Store]]);
+    assert_eq!(stores[0].thread, 1);
+}
+
+#[test]
+fn a_paused_thread_takes_its_turn_when_it_continues() {
+    let mut policy = Policy::new(0);
+    policy.add(1, Class::Application, 0);
+    policy.set_paused(1, true);
+    policy.wake(1);
+    assert_eq!(policy.choose(), None);
+    policy.set_paused(1, false);
+    assert_eq!([policy.choose(), policy.choose()], [Some(1), None]);
+}
+
+#[test]
+fn the_harness_runs_first_and_takes_no_time() {
+    let mut policy = Policy::new(1);
+    policy.add(1, Class::Application, 0);
+    policy.add(2, Class::Harness, 1);
+    policy.wake(1);
+    policy.wake(2);
+    assert_eq!(policy.choose(), Some(2));
+    assert!(!policy.charge(2, Work::Send));
+}
+
+#[test]
+fn the_timeout_of_a_server_is_late_by_less_than_the_interval() {
+    let mut policy = Policy::new(0);
+    policy.add(1, Class::Server, 0);
+    policy.wait(1, Some(START + 25 * MILLISECOND), Precision::Exact);
+    policy.set_server_interval(1_000 * MILLISECOND);
+    let first = Some(START + 1_000 * MILLISECOND);
+    assert_eq!(policy.deadlines(), Deadlines { first, first_exact: None });
+    policy.set_server_interval(10 * MILLISECOND);
+    assert_eq!(policy.deadlines().first, Some(START + 30 * MILLISECOND));
+}

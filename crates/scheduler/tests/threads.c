@@ -1,0 +1,152 @@
+/* Does what its argument names, and prints what depends on the schedule. */
+#define _GNU_SOURCE
+#include <arpa/inet.h>
+#include <assert.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/auxv.h>
+#include <sys/file.h>
+#include <sys/msg.h>
+#include <sys/random.h>
+#include <sys/signalfd.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { ROUNDS = 20, BULK = 5 << 20 };
+
+static volatile int total;
+static atomic_int flag;
+
+static unsigned random_number(void) {
+    unsigned number;
+    assert(getrandom(&number, sizeof number, 0) == sizeof number);
+    return number;
+}
+
+static void *add(void *name) {
+    for (int round = 0; round < ROUNDS; round++) {
+        usleep(random_number() % 20000);
+        int read = total;
+        assert(write(1, name, 1) == 1);
+        total = read + 1;
+    }
+    return NULL;
+}
+
+static void race(void) {
+    pthread_t other;
+    struct timespec now;
+    cpu_set_t cpus;
+    assert(sched_getaffinity(0, sizeof cpus, &cpus) == 0 && CPU_COUNT(&cpus) > 1);
+    pthread_create(&other, NULL, add, "a");
+    add("b");
+    pthread_join(other, NULL);
+    clock_gettime(CLOCK_REALTIME, &now);
+    printf(" %s at %ld.%09ld, %lx\n", total == 2 * ROUNDS ? "correct" : "lost", now.tv_sec,
+           now.tv_nsec, *(long *)getauxval(AT_RANDOM));
+}
+
+/* One blocking write is larger than every buffer. */
+static void transfer(int reader, int writer) {
+    static char bytes[BULK];
+    long count = 0;
+    if (fork() == 0) _exit(write(writer, bytes, BULK) != BULK);
+    close(writer);
+    while (poll(&(struct pollfd){reader, POLLIN, 0}, 1, 1000) == 1) {
+        long part = read(reader, bytes, 100000);
+        if (part <= 0) break;
+        count += part;
+    }
+    assert(count == BULK);
+}
+
+static void bulk(void) {
+    struct sockaddr_in address = {AF_INET, 0, {htonl(INADDR_LOOPBACK)}, {0}};
+    socklen_t length = sizeof address;
+    int listener = socket(AF_INET, SOCK_STREAM, 0);
+    int client = socket(AF_INET, SOCK_STREAM, 0);
+    int ends[2];
+    assert(bind(listener, (struct sockaddr *)&address, length) == 0 && listen(listener, 1) == 0);
+    getsockname(listener, (struct sockaddr *)&address, &length);
+    assert(connect(client, (struct sockaddr *)&address, length) == 0 && pipe(ends) == 0);
+    transfer(accept(listener, NULL, NULL), client);
+    transfer(ends[0], ends[1]);
+}
+
+static void signal_file(void) {
+    struct signalfd_siginfo info;
+    sigset_t mask = {0};
+    sigaddset(&mask, SIGUSR1);
+    sigprocmask(SIG_BLOCK, &mask, NULL);
+    struct pollfd file = {signalfd(-1, &mask, 0), POLLIN, 0};
+    if (fork() == 0) _exit(sleep(60) || kill(getppid(), SIGUSR1));
+    assert(poll(&file, 1, -1) == 1 && read(file.fd, &info, sizeof info) == sizeof info);
+    assert(info.ssi_signo == SIGUSR1 && poll(&file, 1, 1000) == 0);
+}
+
+static void file_lock(void) {
+    char path[] = "/tmp/seedlog-lock-XXXXXX";
+    int first = mkstemp(path);
+    int second = open(path, O_RDWR);
+    long started = time(NULL);
+    assert(unlink(path) == 0 && flock(first, LOCK_EX) == 0);
+    if (fork() == 0) _exit(sleep(60) || flock(first, LOCK_UN));
+    assert(flock(second, LOCK_EX) == 0 && time(NULL) - started >= 60);
+}
+
+static void *set_flag(void *unused) {
+    usleep(1000);
+    flag = 1;
+    return unused;
+}
+
+static void start_flag_thread(void) {
+    pthread_t thread;
+    pthread_create(&thread, NULL, set_flag, NULL);
+}
+
+static void first_thread_exits(void) {
+    start_flag_thread();
+    pthread_exit(NULL);
+}
+
+static void clock_loop(void) {
+    start_flag_thread();
+    while (!flag) time(NULL);
+}
+
+static void spin(void) {
+    start_flag_thread();
+    while (!flag) continue;
+}
+
+/* System V message queues are not simulated. */
+static void unknown_call(void) {
+    long message = 1;
+    int queue = msgget(IPC_PRIVATE, 0600);
+    if (fork() == 0) _exit(usleep(1000) || msgsnd(queue, &message, 0, 0));
+    assert(msgrcv(queue, &message, 0, 0, 0) == 0 && msgctl(queue, IPC_RMID, NULL) == 0);
+}
+
+#define CASE(name) if (strcmp(values[1], #name) == 0) return name(), 0
+
+int main(int count, char **values) {
+    assert(count == 2);
+    CASE(race);
+    CASE(bulk);
+    CASE(signal_file);
+    CASE(file_lock);
+    CASE(first_thread_exits);
+    CASE(clock_loop);
+    CASE(spin);
+    CASE(unknown_call);
+    return 2;
+}
