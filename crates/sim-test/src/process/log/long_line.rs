@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use seedlog_sim_judge::tokens::may_have_token;
 use serde_json::Value;
 
-use super::{MAX_LINE, plain};
+use super::{ESCAPE, MAX_LINE, plain};
 use crate::logged_error::frames::{self, TRACEBACK};
 use crate::logged_error::json::{self, Object, Traces};
 use crate::logged_error::{Level, may_report_error};
@@ -16,9 +16,14 @@ const MAX_TOKENS: usize = 50;
 const MAX_DIGITS: usize = 20;
 /// The bytes of a member that a shortened JSON line keeps besides its message.
 const MAX_MEMBER: usize = 120;
+/// The number of further texts whose starts it keeps, and the bytes of each.
+const MAX_EXCERPTS: usize = 4;
+const EXCERPT_BYTES: usize = 300;
 
 /// Returns the lines that replace a long one if it reports an error. They have no secrets.
 pub fn evidence(line: &str, secrets: &Secrets) -> Option<Vec<String>> {
+    let without_colors = line.contains(ESCAPE).then(|| plain(line));
+    let line = without_colors.as_deref().unwrap_or(line);
     let Some(object) = json::parse(line) else { return of_text(line, secrets) };
     let level = json::level(&object);
     if level == Some(Level::Info) {
@@ -34,6 +39,10 @@ pub fn evidence(line: &str, secrets: &Secrets) -> Option<Vec<String>> {
     let mut short = short_members(object);
     short.extend(level.map(|level| ("level".into(), level.name().into())));
     short.insert("message".into(), both_ends(&text).into());
+    let excerpts = missing_texts(object, &short);
+    if !excerpts.is_empty() {
+        short.insert("excerpts".into(), excerpts.into());
+    }
     let tokens = missing_tokens(line, &Value::from(short.clone()).to_string(), secrets);
     short.extend(tokens.map(|tokens| ("tokens".into(), tokens.into())));
     let mut lines = vec![Value::from(short).to_string()];
@@ -54,6 +63,25 @@ fn short_members(object: &Object) -> Object {
         }
     }
     members
+}
+
+/// Returns the start of each text that the short form lacks. Any member may have the reason.
+fn missing_texts(object: &Object, short: &Object) -> Vec<String> {
+    let kept = Traces::of(short).strings;
+    let starts = Traces::of(object).strings.into_iter().map(|text| {
+        match text.split_at(text.floor_char_boundary(EXCERPT_BYTES)) {
+            (whole, "") => whole,
+            // A part of a number could look like a token.
+            (start, _) => start.trim_end_matches(|last: char| last.is_ascii_digit()),
+        }
+    });
+    starts
+        .filter(|start| start.contains(' ') && !kept.iter().any(|text| text.contains(*start)))
+        // A frame here would precede those of the exception.
+        .filter(|start| !frames::is_in_trace(start))
+        .take(MAX_EXCERPTS)
+        .map(String::from)
+        .collect()
 }
 
 /// Returns the frames in a JSON line as indented lines.

@@ -76,6 +76,28 @@ fn a_line_of_any_length_keeps_its_cause_its_place_and_its_token() {
 }
 
 #[test]
+fn a_long_line_keeps_a_reason_in_any_member() {
+    let reason = format!("no DB_URL{}", ", so nothing works".repeat(10));
+    for mut line in [
+        json!({"reason": reason}),
+        json!({"errors": [reason]}),
+        json!({"err": {"message": format!("[\n  {reason}\n]")}}),
+    ] {
+        line["level"] = "error".into();
+        line["value"] = "x".repeat(MAX_LINE).into();
+        let text = log(line.to_string().as_bytes()).concat();
+        assert!(text.contains(&reason), "{text}");
+    }
+}
+
+#[test]
+fn colors_do_not_hide_the_cause_in_a_long_line() {
+    for line in formats(400) {
+        assert_eq!(log(format!("\x1b[31m{line}\x1b[0m").as_bytes()), log(line.as_bytes()));
+    }
+}
+
+#[test]
 fn no_cut_leaves_a_part_of_a_secret() {
     for padding in 0..SECRET.len() {
         let text = "x".repeat(padding) + &SECRET.repeat(600);
