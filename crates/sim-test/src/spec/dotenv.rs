@@ -58,6 +58,8 @@ impl EnvFiles {
             let is_overridden = std::env::var(name).is_ok_and(|other| other != value.text);
             let warning = if is_overridden && !has_images {
                 Some(format!("{name} keeps the value from your shell; to use this one, unset it"))
+            } else if value.text.contains(char::REPLACEMENT_CHARACTER) {
+                Some(format!("{name} has lost bytes that are not UTF-8; save the file as UTF-8"))
             } else if let Some(unset) = value.unset.first() {
                 Some(format!(
                     "{unset} is not set, so it is empty in {name}; set it or add a default"
@@ -109,6 +111,14 @@ mod tests {
             let error = result.unwrap_err().to_string();
             assert!(error.contains("a.env:2: ") && !error.contains("made"), "{error}");
         }
+    }
+
+    #[test]
+    fn a_value_in_another_encoding_has_a_warning() {
+        let mut files = EnvFiles::default();
+        let text = String::from_utf8_lossy(b"# caf\xe9\nV_A=caf\xe9");
+        files.add("a.env", entries(&text), false).unwrap();
+        assert!(files.warnings.concat().starts_with("a.env:2: V_A has lost bytes"));
     }
 
     #[test]
