@@ -3,12 +3,17 @@
 //! A fork has only the thread that made it. A lock that another thread held at that moment, such as
 //! that of a `LazyLock` or of the allocator, would stay locked in it forever.
 
+use std::cell::Cell;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use seedlog_clock::lock;
 
 static BLOCKERS: Mutex<usize> = Mutex::new(0);
 static RELEASED: Condvar = Condvar::new();
+
+thread_local! {
+    static CURRENT: Cell<Option<ForkBlocker>> = const { Cell::new(None) };
+}
 
 /// While one exists, [`start`](crate::start) waits.
 #[must_use]
@@ -19,6 +24,22 @@ impl ForkBlocker {
     pub fn acquire() -> ForkBlocker {
         *lock(&BLOCKERS) += 1;
         ForkBlocker(())
+    }
+
+    /// Blocks forks during some work of this thread, except within [`ForkBlocker::allow_forks`].
+    pub fn cover<T>(self, work: impl FnOnce() -> T) -> T {
+        let outer = CURRENT.replace(Some(self));
+        let result = work();
+        CURRENT.set(outer);
+        result
+    }
+
+    /// Allows forks while this thread only waits.
+    pub fn allow_forks<T>(wait: impl FnOnce() -> T) -> T {
+        let was_blocking = CURRENT.take().is_some();
+        let result = wait();
+        CURRENT.set(was_blocking.then(ForkBlocker::acquire));
+        result
     }
 
     /// Waits until no blocker exists. None is created until the result is dropped.

@@ -30,7 +30,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 pub use fork_lock::ForkBlocker;
-pub use platform::{Controller, Running, controller, start};
+pub use platform::{Controller, Running, controller, real_system_time, start};
 use serde::{Deserialize, Serialize};
 
 /// With the programs and their files, this decides a run.

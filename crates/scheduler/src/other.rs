@@ -1,7 +1,7 @@
 //! The platforms that have no scheduler.
 
 use std::os::unix::net::UnixStream;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use crate::{Error, Idle, Settings, Usage};
 
@@ -11,6 +11,10 @@ pub enum Running {}
 
 pub const fn controller() -> Option<&'static Controller> {
     None
+}
+
+pub fn real_system_time() -> SystemTime {
+    SystemTime::now()
 }
 
 pub fn start(_: &Settings, _: &dyn Fn(&'static Controller)) -> Result<Running, Error> {

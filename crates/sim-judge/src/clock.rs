@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::digest::Digest;
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -21,15 +23,14 @@ impl ClockKind {
     }
 }
 
-/// When a trial delivers inputs, responses and faults.
+/// With the test, its files and the planned faults, this decides a trial on the simulated clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-pub enum Schedule {
-    /// At once, also while the application is working.
-    #[default]
-    Overlapping,
-    /// While the application waits, in an order that the seed decides. It needs the simulated
-    /// clock.
-    Ordered { seed: u64 },
+pub struct Conditions {
+    pub seed: u32,
+    /// Whether it waits longer, as a trial does that confirms a failure.
+    pub is_rerun: bool,
+    /// Whether an earlier trial has already waited in full for the same loss.
+    pub repeats_loss: bool,
 }
 
 /// How the clock of a trial has worked.
@@ -46,4 +47,12 @@ pub struct ClockUsage {
     pub unsupported: Option<String>,
     /// For how long a direct connection to each server has prevented skipping.
     pub outside_servers: BTreeMap<String, Duration>,
+    /// It is `None` with the real clock, and in older recordings.
+    #[serde(default)]
+    pub conditions: Option<Conditions>,
+    /// Why the same conditions may give another trial.
+    #[serde(default)]
+    pub disturbances: Vec<String>,
+    #[serde(default)]
+    pub digest: Option<Digest>,
 }

@@ -18,8 +18,9 @@ pub struct Event {
     pub kind: EventKind,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, strum::IntoStaticStr)]
 #[expect(clippy::large_enum_variant, reason = "events are few compared with inputs")]
+#[strum(serialize_all = "kebab-case")]
 pub enum EventKind {
     Started,
     Fault(Fault),

@@ -24,7 +24,7 @@ pub struct Job {
 }
 
 /// What a running trial can still be used for.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
 pub struct State {
     pub rounds: usize,
     /// Whether the leaders are no longer spread over the brokers.
@@ -239,14 +239,23 @@ impl<H> Finished<H> {
 }
 
 impl Finished {
+    /// Returns the faults of all its rounds as they were planned, in the form of a replay file.
+    pub fn planned_faults(&self) -> Vec<Fault> {
+        join_rounds(self.rounds.iter().map(|round| &round.job.case.faults))
+    }
+
     /// Returns the faults that fired in some rounds, as a replay file has them.
     pub fn faults_in(&self, rounds: std::ops::RangeInclusive<usize>) -> Vec<Fault> {
-        let mut faults = Vec::new();
-        for round in self.rounds.get(rounds).unwrap_or_default() {
-            for (index, fault) in round.fired.iter().enumerate() {
-                faults.push(Fault { new_round: index == 0 && !faults.is_empty(), ..fault.clone() });
-            }
-        }
-        faults
+        join_rounds(self.rounds.get(rounds).unwrap_or_default().iter().map(|round| &round.fired))
     }
+}
+
+fn join_rounds<'a>(rounds: impl Iterator<Item = &'a Vec<Fault>>) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    for round in rounds {
+        for (index, fault) in round.iter().enumerate() {
+            faults.push(Fault { new_round: index == 0 && !faults.is_empty(), ..fault.clone() });
+        }
+    }
+    faults
 }

@@ -41,9 +41,9 @@ mod trial;
 #[cfg(test)]
 use seedlog_sim_judge::fixtures;
 use seedlog_sim_judge::{
-    baseline, blind_spots, call, claim, clock, conclusion, coverage, diagnosis, event, expiry,
-    extra_success, fault, fault_free, history, instance, invariant, inventory, model, pace, plan,
-    review, rules, scope, text, undecided, unsatisfied, untested, verdict,
+    baseline, blind_spots, call, claim, clock, conclusion, coverage, diagnosis, digest, event,
+    expiry, extra_success, fault, fault_free, history, instance, invariant, inventory, model, pace,
+    plan, review, rules, scope, text, transcript, undecided, unsatisfied, untested, verdict,
 };
 
 pub use clock::ClockKind;

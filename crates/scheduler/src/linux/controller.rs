@@ -6,14 +6,14 @@ use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use seedlog_clock::{Observer, Peer, Scheduler, lock};
 use seedlog_ptrace::time::{from_duration, to_duration};
 
 use super::clock::OWN_PAGE;
 use super::protocol::{self, Access, Attempt};
-use super::sys::{SharedFlag, call_tracer, from_size, to_size};
+use super::sys::{SharedFlag, call_tracer, from_size, read_clock, to_size};
 use crate::{Idle, Usage};
 
 /// The timeouts of servers are late by at most this much while no client waits for them.
@@ -27,6 +27,11 @@ static CONTROLLER: OnceLock<Controller> = OnceLock::new();
 /// Returns the controller if this process is a harness.
 pub fn controller() -> Option<&'static Controller> {
     CONTROLLER.get()
+}
+
+/// Returns the real time, also in a harness. A decision that uses it may not repeat.
+pub fn real_system_time() -> SystemTime {
+    SystemTime::UNIX_EPOCH + to_duration(read_clock(libc::CLOCK_REALTIME))
 }
 
 struct ServerRequest {
@@ -125,7 +130,7 @@ impl Controller {
         Some(Idle { deadline, exact_deadline })
     }
 
-    /// Returns the time that has passed in [`Controller::idle`], or was skipped.
+    /// Returns the time that the driver has skipped. The rest has passed while threads worked.
     pub fn skipped(&self) -> Duration {
         to_duration(OWN_PAGE.skipped.load(Ordering::Relaxed))
     }

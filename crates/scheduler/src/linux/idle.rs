@@ -60,7 +60,7 @@ impl Tracer {
             self.has_outside_connection() || !self.blocked.is_empty() || !self.spinning.is_empty();
         let deadlines = self.policy.deadlines();
         if let Some(time) = deadlines.first_exact.filter(|time| *time <= limit && !is_busy) {
-            self.skip_to(deadlines.first.unwrap_or(time));
+            self.policy.advance_to(deadlines.first.unwrap_or(time));
             return Ok(());
         }
         self.idle_limit = None;

@@ -3,10 +3,10 @@
 //! The first creates the namespaces. The second is the tracer, and PID 1 in them. The third is the
 //! harness. Each is killed when its parent ends, and the end of the tracer kills all that it traces.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, BufRead as _, BufReader, PipeReader, PipeWriter, Read as _, Write as _};
 use std::os::fd::{AsRawFd as _, RawFd};
-use std::os::unix::net::UnixStream;
+use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock};
 
@@ -22,6 +22,8 @@ use super::state::Tracer;
 use super::sys::{self, SharedFlag};
 use super::{clock, filter};
 use crate::{Disturbance, Error, ForkBlocker, Settings};
+
+const MAX_SKIPPED_IDS: u64 = 7;
 
 /// Why namespaces have failed once. They are not tried again.
 static NAMESPACE_FAILURE: OnceLock<String> = OnceLock::new();
@@ -137,12 +139,14 @@ pub fn start(settings: &Settings, work: &dyn Fn(&'static Controller)) -> Result<
 
 /// Gives up the inherited files, so that their peers notice when the parent closes them.
 fn release_descriptors(kept: &[RawFd]) -> io::Result<()> {
-    let null = File::options().read(true).write(true).open("/dev/null")?;
+    // Every tokio runtime polls one of them for signals, which `/dev/null` would not allow.
+    let unconnected = UnixDatagram::unbound()?;
+    unconnected.set_nonblocking(true)?;
     let entries = fs::read_dir("/proc/self/fd")?.flatten();
     let numbers = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<RawFd>().ok());
     for number in Vec::from_iter(numbers) {
         if number > libc::STDERR_FILENO && !kept.contains(&number) {
-            sys::redirect(number, &null);
+            sys::redirect(number, &unconnected);
         }
     }
     Ok(())
@@ -204,6 +208,10 @@ impl Launch<'_> {
             sys::install_filter(&filter::build()).expect("the clock has checked seccomp");
             // The first stop gives this process its time.
             std::thread::yield_now();
+            // A process ID that is the same with every seed would look like a constant.
+            for _ in 0..self.settings.seed % MAX_SKIPPED_IDS {
+                let _ = std::thread::spawn(|| {}).join();
+            }
             let copy_number = self.settings.copy_number;
             (self.work)(Controller::install(channel, self.is_aborted.clone(), copy_number));
         })?;

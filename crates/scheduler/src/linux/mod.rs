@@ -30,5 +30,5 @@ mod tracee;
 mod tracer;
 mod watchdog;
 
-pub use controller::{Controller, controller};
+pub use controller::{Controller, controller, real_system_time};
 pub use launch::{Running, start};

@@ -45,6 +45,7 @@ fn configure_network(addresses: &[Ipv4Addr]) -> io::Result<()> {
         sys::configure_interface(&socket, libc::SIOCSIFADDR, alias, &ipv4_value(*address))?;
         sys::configure_interface(&socket, libc::SIOCSIFNETMASK, alias, mask)?;
     }
+    sys::add_default_route(&socket)?;
     for [name, value] in TCP_SETTINGS {
         // In a container, these files may be read-only.
         let _ = fs::write(format!("/proc/sys/net/ipv4/{name}"), value);
@@ -60,9 +61,10 @@ impl Namespaces {
         let user_name = User::from_uid(user).ok().flatten().map(|user| user.name);
         let name_servers = name_servers();
         let mut addresses = sys::interface_addresses();
-        addresses.extend(&name_servers);
         addresses.sort();
         addresses.dedup();
+        addresses.retain(|address| !name_servers.contains(address));
+        addresses.extend(&name_servers);
         let upstream = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
         let is_private = !settings.uses_host_network && !name_servers.is_empty();
         // Root needs none, and would lose its access to the files of other users.

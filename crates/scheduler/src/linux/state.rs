@@ -176,6 +176,8 @@ impl Tracer {
         namespaces: Option<Namespaces>,
     ) -> io::Result<Tracer> {
         let epoll = Epoll::new()?;
+        // A port that is the same with every seed would look like a fixed one.
+        let first_port = u16::from(settings.seed.to_le_bytes()[0]) * 50;
         Ok(Tracer {
             policy: Policy::new(settings.seed),
             readings: Readings::new(from_duration(settings.start_time) - START),
@@ -194,7 +196,7 @@ impl Tracer {
             signal_files: Vec::new(),
             notifications: Vec::new(),
             observers: Observers::default(),
-            sockets: Sockets::default(),
+            sockets: Sockets { listener_ports: first_port, ..Sockets::default() },
             file_times: BTreeMap::new(),
             blocked: BTreeSet::new(),
             spinning: BTreeSet::new(),

@@ -153,6 +153,19 @@ pub fn configure_interface(
         .map(drop)
 }
 
+/// Routes all IPv4 packets to the loopback interface, which drops those for other machines.
+pub fn add_default_route(socket: &impl AsRawFd) -> io::Result<()> {
+    // SAFETY: Zeros are valid for the struct, and the kernel only reads it and the name.
+    unsafe {
+        let mut route: libc::rtentry = zeroed();
+        route.rt_dst.sa_family = libc::AF_INET.try_into().expect("a family has 16 bits");
+        route.rt_flags = libc::RTF_UP;
+        route.rt_dev = c"lo".as_ptr().cast_mut();
+        check(syscall(libc::SYS_ioctl, socket.as_raw_fd(), libc::SIOCADDRT, &raw const route))
+            .map(drop)
+    }
+}
+
 /// Returns the cores on which this thread may run. The current one is first.
 pub fn allowed_cores() -> Vec<usize> {
     // SAFETY: Zeros are an empty set, and each index is within it.

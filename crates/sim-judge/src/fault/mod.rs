@@ -222,6 +222,11 @@ pub enum When {
 }
 
 impl Fault {
+    /// Returns whether it leaves the application or the cluster changed.
+    pub fn affects_later_rounds(&self) -> bool {
+        self.action.adds_instance() || self.action.changes_version() || self.partitions.is_some()
+    }
+
     pub fn new(action: Action, process: &str, when: When, request: impl Into<Target>) -> Fault {
         Fault {
             action,

@@ -12,7 +12,7 @@ use super::{
     Evaluations, Event, ExtraRecord, Hang, Log, Logged, Name, Partition, Reader, RequestKind,
     ServerRole, Signature, Steps, TopicTraffic, TransactionEnd, WrittenFile,
 };
-use crate::clock::{ClockKind, Schedule};
+use crate::clock::ClockKind;
 use crate::instance::Instance;
 
 /// A run without faults that tells a failure from a harmless explanation.
@@ -29,7 +29,6 @@ pub enum Control {
 #[serde(default)]
 pub struct Observed {
     pub clock: ClockKind,
-    pub schedule: Schedule,
     /// The real time of the first pass in which little or nothing was skipped, without faults.
     pub unskipped: Duration,
     /// Whether the application uses a server that keeps the real time.

@@ -399,6 +399,8 @@ catalog! {
     "" {
         ReplayIncomplete: "One trial could not run all rounds of the replay file.",
             "The file no longer fits the application. Search again without `--replay`.";
+        TrialDiffers: "With `--exact`, the trial had no failure, but was not the recorded one.",
+            "One trial can pass by luck. Replay without `--exact`, which also tries other seeds.";
         ImpossibleOnKafka:
             "The test cannot cause a fault on a real cluster, such as a crash of a broker.",
             "Search with the `--skip` option in the message.";

@@ -81,11 +81,6 @@ pub trait Cluster {
         false
     }
 
-    /// Returns whether an ordered schedule has responses that are not due yet.
-    fn keeps_responses(&self) -> bool {
-        false
-    }
-
     /// Skips the simulated clock to the next message, within some limits.
     fn skip(&mut self, _earliest: Instant, _limit: Instant) {}
 

@@ -15,7 +15,7 @@ use seedlog::message::{Api, Request, Response};
 use seedlog::metadata::Image;
 use seedlog::record::{self, RecordView};
 use seedlog::time::{Instant, Timestamp};
-use seedlog_sim_live::server::{RegistryServer, wall_clock};
+use seedlog_sim_live::server::RegistryServer;
 use seedlog_sim_live::{ClientSoftware, Observed, Stage, Subject, for_each_record};
 use seedlog_sim_run::run::refused;
 
@@ -29,6 +29,7 @@ use crate::history::{
 };
 use crate::inputs::{Decoder, Inputs};
 use crate::instance::Instance;
+use crate::process::parent::present;
 
 /// A served cluster does not give out this ID.
 const INPUT_PRODUCER: ProducerId = ProducerId(1 << 40);
@@ -140,7 +141,7 @@ impl<'a> Recorder<'a> {
     ) {
         let destination = Destination::Topic(topic.clone());
         let fields = match (history.lineage().may_follow(&destination), &item) {
-            (true, _) => self.fields(topic, record, wall_clock()).into(),
+            (true, _) => self.fields(topic, record, present()).into(),
             // The inventory needs to know of it.
             (false, Item::Sent(_)) => Fields::new().into(),
             (false, _) => return,

@@ -14,7 +14,7 @@ use seedlog_clock::Clock;
 use seedlog_logins::ClusterLogins;
 use seedlog_sim_check::TransactionOutcome;
 use seedlog_sim_cluster::scenario::script::Role;
-use seedlog_sim_live::server::{Driver, RegistryServer, wall_clock};
+use seedlog_sim_live::server::{Driver, RegistryServer};
 use seedlog_sim_live::{Control, Observed, Output, Stage, checkers};
 
 use super::error::ClusterError;
@@ -24,11 +24,11 @@ use super::producer::{CLIENT, delete_all};
 use super::recorder::{Recorder, add_software};
 use super::status::{Lookups, record_lookup};
 use super::{Cluster, ClusterStatus, CommittedRecords, Firing, OpenTransaction};
-use crate::clock::Schedule;
 use crate::event::EventKind;
 use crate::history::{History, Logged, Name, Partition};
 use crate::inputs::{Input, Inputs};
 use crate::instance::Instance;
+use crate::process::parent::present;
 use crate::spec::{StoredTopic, Test};
 
 pub struct SimulatedCluster<'a> {
@@ -66,11 +66,6 @@ impl<'a> SimulatedCluster<'a> {
         let mut driver =
             Driver::observed_on(clock.clone(), &inputs.cluster_setup(test)?, recording)
                 .map_err(ClusterError::Start)?;
-        if let Schedule::Ordered { seed } = history.schedule
-            && clock.is_simulated()
-        {
-            driver.order_by(seed);
-        }
         let logins = Arc::new(ClusterLogins::new(&test.tls, test.secrets.passwords(), clock));
         driver.secure_with(logins.clone());
         let bootstrap = driver.listen(0, Some(CLIENT.into()), 0).map_err(ClusterError::Start)?;
@@ -218,10 +213,6 @@ impl Cluster for SimulatedCluster<'_> {
         self.driver.deliver()
     }
 
-    fn keeps_responses(&self) -> bool {
-        self.driver.keeps_responses()
-    }
-
     fn skip(&mut self, earliest: Instant, limit: Instant) {
         let next_attempt = if self.is_writing() { self.now() + RETRY_DELAY } else { Instant::FAR };
         self.driver.skip(earliest, limit.min(next_attempt));
@@ -277,7 +268,7 @@ impl Cluster for SimulatedCluster<'_> {
         }
         let now = self.now();
         // Which values count as the current time must be the same in all trials.
-        self.logs.record(history, updates, &self.recorder, now, wall_clock());
+        self.logs.record(history, updates, &self.recorder, now, present());
         let coordinators = &self.driver.session.run.watch.coordinators;
         for (reader, offsets) in &mut history.observed.offsets {
             for Partition { topic, index } in history.observed.logs.keys() {

@@ -1,7 +1,7 @@
 //! The systems besides Kafka that the application uses.
 //!
 //! Each instance has a proxy for each of them. `request` describes what passes through, `session`
-//! records it, and `rules` holds or fails it. `order` decides which of several requests is first.
+//! records it, and `rules` holds or fails it.
 //! `traffic` has what the sessions share, and `bulk` divides an HTTP request into items. `stores`
 //! prepares the databases of a test, and `tables` runs and reads those of a trial. `commits` wait
 //! for the queries of invariants.
@@ -9,7 +9,6 @@
 mod bulk;
 mod commits;
 mod fields;
-mod order;
 mod paths;
 mod request;
 mod rules;
@@ -31,16 +30,15 @@ use std::time::Duration;
 
 use seedlog::time::Instant;
 use seedlog_clock::Clock;
-use seedlog_postgres::{Scope, Server};
+use seedlog_postgres::Scope;
 use seedlog_proxy::{Address, Framing, Proxy, ServerClock, Upstream};
 use seedlog_stores::Placeholders;
 
 pub use self::commits::{ApiCall, CommitGate, Waiting};
 pub use self::fields::of_response as response_fields;
-use self::order::Order;
 use self::request::Classifier;
 pub use self::rules::{ProxyAction, rule_for_other_handler};
-pub use self::safety::Unsafe;
+pub use self::safety::{Unsafe, check_original};
 use self::same_user::SameUser;
 use self::session::Endpoint;
 pub use self::stores::{PreparedStore, postgres_server, prepare_stores};
@@ -48,7 +46,6 @@ pub use self::tables::TrialStores;
 use self::traffic::Traffic;
 pub use self::traffic::Usage;
 use crate::call::Protocol;
-use crate::clock::Schedule;
 use crate::cluster::Firing;
 use crate::event::EventKind;
 use crate::fault::Fault;
@@ -164,14 +161,13 @@ impl Proxies {
         inputs: &Inputs,
         stores: &TrialStores,
         clock: &Clock,
-        schedule: Schedule,
         time_of: impl Fn(std::time::Instant) -> Instant,
     ) -> Proxies {
         let mut dependencies = stores.map(|server| Dependency::of_store(server, test, inputs));
         for service in &test.services {
             dependencies.push(Dependency::of_service(service, test, inputs));
         }
-        let traffic = Arc::new(Traffic::new(clock, schedule, time_of));
+        let traffic = Arc::new(Traffic::new(clock, time_of));
         Proxies { dependencies, traffic, listeners: RefCell::default() }
     }
 
@@ -209,16 +205,6 @@ impl Proxies {
     /// Fails if a statement was refused because it would reach outside the trial's database.
     pub fn check(&self) -> Result<(), Unsafe> {
         self.traffic.lock().refusal.clone().map_or(Ok(()), Err)
-    }
-
-    /// Is like `check`, and also asks the server whether tokens have reached the user's database.
-    pub fn check_original(&self, server: Option<&Server>) -> Result<(), Unsafe> {
-        if let Some(server) = server
-            && let Some(dependency) = self.dependencies.first()
-        {
-            safety::check_original(server, &dependency.classifier.finder)?;
-        }
-        self.check()
     }
 
     /// Returns the addresses of the proxies that `listen` has started, by their dependencies.
@@ -279,17 +265,7 @@ impl Proxies {
 
     /// Returns whether a server is still working on a call with tokens.
     pub fn is_busy(&self) -> bool {
-        self.traffic.lock().in_flight > 0 || self.has_parked()
-    }
-
-    /// Returns whether a request waits for `release_next`.
-    pub fn has_parked(&self) -> bool {
-        self.traffic.order.as_ref().is_some_and(Order::has_parked)
-    }
-
-    /// Lets the parked request that the seed chooses continue. Returns whether there was any.
-    pub fn release_next(&self) -> bool {
-        self.traffic.order.as_ref().is_some_and(Order::release_next)
+        self.traffic.lock().in_flight > 0
     }
 
     /// Describes each dependency to which an instance has connected.
@@ -329,8 +305,5 @@ impl Drop for Proxies {
     fn drop(&mut self) {
         self.traffic.rules.end(None, ProxyAction::Discard);
         self.traffic.gate.close();
-        if let Some(order) = &self.traffic.order {
-            order.close();
-        }
     }
 }

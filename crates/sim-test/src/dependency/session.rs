@@ -312,17 +312,6 @@ impl Connection {
         }
     }
 
-    /// Parks a request if it or its transaction has tokens. Returns false if the trial has ended.
-    fn await_turn(&self, calls: &[Call]) -> bool {
-        let Some(order) = &self.endpoint.traffic.order else { return true };
-        let mut calls = calls.iter().chain(self.open.iter().map(|open| &open.call));
-        calls.find(|call| call.has_tokens()).is_none_or(|call| {
-            let Call { by, operation, inputs, returned, .. } = call;
-            let key = format!("{by} {} {operation} {inputs:?} {returned:?}", operation.dependency);
-            order.park(key).recv().is_ok()
-        })
-    }
-
     fn apply_rules(&mut self, when: When, commits: bool) -> ProxyAction {
         let Endpoint { instance: Some(instance), classifier, traffic, .. } = &self.endpoint else {
             return ProxyAction::Deliver;
@@ -425,9 +414,6 @@ impl Session for Connection {
         self.exchange = Exchange { identities, items, ..Exchange::default() };
         self.update_usage(|usage| usage.failing_routes.extend(failing_route));
         let commits = matches!(request, Request::Sql { commits: true, .. });
-        if (commits || !calls.is_empty()) && !self.await_turn(&calls) {
-            return Decision::Close;
-        }
         for call in calls {
             self.add_call(call);
         }

@@ -28,7 +28,7 @@ fn setup() -> (Test, Inputs) {
 fn proxies(test: &Test, inputs: &Inputs) -> Proxies {
     let clock = Clock::real();
     let stores = TrialStores::start(&[], test, inputs, &clock).unwrap();
-    Proxies::new(test, inputs, &stores, &clock, Schedule::Overlapping, |_| Instant::ZERO)
+    Proxies::new(test, inputs, &stores, &clock, |_| Instant::ZERO)
 }
 
 #[test]

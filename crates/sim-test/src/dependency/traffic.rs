@@ -7,13 +7,11 @@ use seedlog::time::Instant;
 use seedlog_clock::Clock;
 
 use super::CommitGate;
-use super::order::Order;
 use super::request::Identity;
 use super::rules::Rules;
 use super::safety::Unsafe;
 pub use crate::call::Usage;
 use crate::call::{Call, Operation};
-use crate::clock::Schedule;
 use crate::event::{Event, EventKind};
 use crate::fault::CallPoint;
 use crate::history::{Fields, Name};
@@ -121,8 +119,6 @@ pub struct Traffic {
     pub rules: Rules,
     pub gate: CommitGate,
     pub clock: Clock,
-    /// It exists only with an ordered schedule.
-    pub order: Option<Order>,
     state: Mutex<State>,
     /// The same moment on the cluster's clock and on the trial's.
     origin: Instant,
@@ -130,20 +126,12 @@ pub struct Traffic {
 }
 
 impl Traffic {
-    pub fn new(
-        clock: &Clock,
-        schedule: Schedule,
-        time_of: impl Fn(std::time::Instant) -> Instant,
-    ) -> Traffic {
+    pub fn new(clock: &Clock, time_of: impl Fn(std::time::Instant) -> Instant) -> Traffic {
         let created = clock.now();
         Traffic {
             rules: Rules::default(),
             gate: CommitGate::default(),
             clock: clock.clone(),
-            order: match schedule {
-                Schedule::Ordered { seed } => clock.is_simulated().then(|| Order::new(seed)),
-                Schedule::Overlapping => None,
-            },
             state: Mutex::default(),
             origin: time_of(created),
             created,

@@ -6,7 +6,6 @@ use std::time::Duration;
 use seedlog::config::{TopicConfig, topic_setting};
 use seedlog::ids::TopicName;
 use seedlog::time::millis;
-use seedlog_clock::Clock;
 use seedlog_schemas::{IdKind, Registry};
 use seedlog_sim_live::server::wall_clock;
 use seedlog_sim_world::value::parse_duration;
@@ -168,7 +167,8 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
         preloads.map(|it| preload(test, it, codecs.get(&it.topic.name).unwrap_or(&none)));
     let time_step = time_step(test)?;
     // Brokers reject timestamps in the future, and outputs must show which times are from a clock.
-    let first_day = (wall_clock().0 - to_i64(MAX_TOKENS) * time_step - JUMP - DAY) / DAY;
+    let today = millis(test.start_time()).min(wall_clock().0 + DAY) - DAY;
+    let first_day = (today - to_i64(MAX_TOKENS) * time_step - JUMP - DAY) / DAY;
     let mut patterns = streams.iter().flat_map(|stream| &stream.patterns);
     let mut inputs = Inputs {
         has_times: patterns
@@ -185,7 +185,6 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
         capacity: 0,
         first_time: first_day * DAY + TIME_OFFSET,
         time_step,
-        clock: Clock::real(),
         is_fixed: spec.time_step.is_some() || test.compares_content(),
         keeps_ids_short: false,
         control: None,

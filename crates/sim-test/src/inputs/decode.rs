@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use seedlog::record::{RecordView, varint};
 use seedlog::time::Timestamp;
 use seedlog_sim_judge::fields::{add_column_at, flatten, guess};
-use seedlog_sim_live::server::wall_clock;
 use serde_json::Value;
 
 use super::Inputs;
@@ -13,6 +12,7 @@ use super::codec::Codec;
 use super::record::HEADER_PREFIX;
 use super::tokens::is_text_field;
 use crate::history::Fields;
+use crate::process::parent::present;
 
 const KEY_SCHEMA_HEADER: &str = "__key_schema_id";
 const VALUE_SCHEMA_HEADER: &str = "__value_schema_id";
@@ -136,7 +136,7 @@ impl Decoder<'_> {
 
 /// Adds the fields of a value that has just been read.
 pub fn add_column(fields: &mut Fields, column: &str, value: Option<&[u8]>) {
-    add_column_at(fields, column, value, wall_clock());
+    add_column_at(fields, column, value, present());
 }
 
 /// Turns decoded decimals into numbers, because SQLite orders any text above all numbers.

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug, Formatter};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -18,6 +18,7 @@ use super::Header;
 use super::error::InputError;
 use super::pattern::Pattern;
 use super::template::Template;
+use crate::process::parent::{self, Query};
 use crate::process::{Dialog, DialogError, SocketThread, Workspace, lock};
 use crate::spec::Test;
 
@@ -36,6 +37,9 @@ pub enum GeneratorError {
     NoValue,
     #[error("cannot start its schema registry: {0}")]
     Registry(String),
+    /// Another of these errors, from the process of the test.
+    #[error("{0}")]
+    Forwarded(String),
 }
 
 /// A key, a value or a header is text, or any other JSON as it is.
@@ -88,10 +92,20 @@ impl SharedRegistry {
     }
 }
 
+/// All generators by their numbers, for the trials that run in other processes.
+static GENERATORS: Mutex<Vec<Weak<Generator>>> = Mutex::new(Vec::new());
+
+/// Responds to [`Query::Generator`].
+pub fn generate(number: usize, request: String) -> Result<String, GeneratorError> {
+    let generator = lock(&GENERATORS)[number].upgrade();
+    generator.expect("the inputs outlive their trials").respond(request)
+}
+
 pub struct Generator {
+    number: usize,
     dialog: Mutex<Dialog>,
-    /// The record for each request. All trials get the same one, even if it has random values.
-    records: Mutex<BTreeMap<String, Pattern>>,
+    /// The response to each request. All trials get the same one, even if it has random values.
+    responses: Mutex<BTreeMap<String, String>>,
     _registry: Arc<SharedRegistry>,
 }
 
@@ -103,14 +117,21 @@ impl Debug for Generator {
 
 impl Generator {
     pub fn record(&self, request: Map<String, Value>) -> Result<Pattern, GeneratorError> {
-        let request = Value::Object(request).to_string();
-        let mut records = lock(&self.records);
-        if let Some(record) = records.get(&request) {
-            return Ok(record.clone());
+        parse(&self.respond(Value::Object(request).to_string())?)
+    }
+
+    fn respond(&self, request: String) -> Result<String, GeneratorError> {
+        let mut responses = lock(&self.responses);
+        if let Some(response) = responses.get(&request) {
+            return Ok(response.clone());
         }
-        let record = parse(&lock(&self.dialog).ask(&request)?)?;
-        records.insert(request, record.clone());
-        Ok(record)
+        let query = Query::Generator { number: self.number, request: request.clone() };
+        let response = match parent::ask::<Result<String, String>>(&query) {
+            Some(forwarded) => forwarded.map_err(GeneratorError::Forwarded)?,
+            None => lock(&self.dialog).ask(&request)?,
+        };
+        responses.insert(request, response.clone());
+        Ok(response)
     }
 }
 
@@ -142,9 +163,15 @@ impl<'a> Generators<'a> {
         };
         self.registry = Some(registry.clone());
         let dialog = self.workspace.start_dialog(command, self.test, &registry.server.url())?;
-        let generator =
-            Generator { dialog: dialog.into(), records: Mutex::default(), _registry: registry };
-        Ok(self.by_command.entry(command.into()).or_insert(generator.into()).clone())
+        let mut all = lock(&GENERATORS);
+        let generator = Arc::new(Generator {
+            number: all.len(),
+            dialog: dialog.into(),
+            responses: Mutex::default(),
+            _registry: registry,
+        });
+        all.push(Arc::downgrade(&generator));
+        Ok(self.by_command.entry(command.into()).or_insert(generator).clone())
     }
 
     pub fn registry(&self) -> Option<Registry> {

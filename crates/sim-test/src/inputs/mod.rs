@@ -27,8 +27,6 @@ use std::sync::Arc;
 
 use seedlog::client::producer::partitioner::partition_of_key;
 use seedlog::ids::TopicName;
-use seedlog::time::millis;
-use seedlog_clock::Clock;
 use seedlog_schemas::{Format, Registry};
 pub use seedlog_sim_judge::fields::column_path;
 use seedlog_sim_judge::tokens;
@@ -40,6 +38,7 @@ pub use self::build::build;
 use self::codec::{Codec, Codecs};
 pub use self::decode::{Decoder, add_column};
 pub use self::error::InputError;
+pub use self::generator::generate;
 use self::pattern::Pattern;
 pub use self::record::{BatchFormat, Input, RecordKind, TopicLimits};
 pub use self::steps::StepId;
@@ -94,8 +93,6 @@ pub struct Inputs {
     /// The event time of the first input, and the time from one to the next.
     first_time: i64,
     time_step: i64,
-    /// The clock of `{now}`.
-    clock: Clock,
     /// Whether a template or a sample has times, which are then the same in every trial.
     pub has_times: bool,
     /// Whether every trial gets the same two passes, with the same event times. The second closes
@@ -162,7 +159,7 @@ impl Inputs {
             first_number: number - number % self.topics(),
             index: number % self.count / self.topics(),
             time: self.first_time + to_i64(number / self.topics()) * self.time_step + jump,
-            now: wall_clock().0 + millis(self.clock.skipped()),
+            now: wall_clock().0,
         }
     }
 
@@ -390,11 +387,6 @@ impl Inputs {
             inputs.codecs.values_mut().flat_map(|it| it.value.iter_mut().chain(&mut it.key));
         codecs.filter(|codec| codec.is_guessed).for_each(|codec| codec.framing = framing);
         inputs
-    }
-
-    /// Returns these inputs with the current time of a trial.
-    pub fn on_clock(&self, clock: &Clock) -> Inputs {
-        Inputs { clock: clock.clone(), ..self.clone() }
     }
 
     pub fn fixed(&self) -> Inputs {

@@ -22,6 +22,7 @@ use seedlog_isolation::parse_proc_address;
 use seedlog_stores::lock_spawning;
 
 use super::lock;
+use super::parent::{self, Query};
 
 /// The number of marks of one workspace. They differ in their last seven digits.
 const MAX_TAGS: u64 = 10_000_000;
@@ -63,8 +64,7 @@ struct Entry {
 
 /// Marks the commands of a workspace, and finds their processes.
 pub struct Tracker {
-    /// The digits that all marks start with.
-    prefix: u64,
+    salt: u64,
     started: AtomicU64,
     /// The marks of all processes at the last search, so that each is read only once.
     tags: Mutex<BTreeMap<Entry, Option<ProcessTag>>>,
@@ -75,13 +75,17 @@ impl Tracker {
     pub fn new(salt: u32) -> Tracker {
         static CREATED: AtomicU64 = AtomicU64::new(0);
         let salt = (u64::from(salt) + CREATED.fetch_add(1, Ordering::Relaxed)) % 99_991;
-        let prefix = own_prefix() * MAX_SALT + salt;
-        Tracker { prefix, started: AtomicU64::new(0), tags: Mutex::default() }
+        Tracker { salt, started: AtomicU64::new(0), tags: Mutex::default() }
+    }
+
+    /// Returns the digits that all marks start with. A fork of this process has others.
+    fn prefix(&self) -> u64 {
+        own_prefix() * MAX_SALT + self.salt
     }
 
     /// Returns a basic regular expression that matches all marks of this tracker.
     pub fn pattern(&self) -> String {
-        format!("{}[0-9]\\{{{}\\}} ", self.prefix, MAX_TAGS.ilog10())
+        format!("{}[0-9]\\{{{}\\}} ", self.prefix(), MAX_TAGS.ilog10())
     }
 
     /// Starts a command with a new mark.
@@ -93,7 +97,7 @@ impl Tracker {
         find_sibling: FindSibling<'_>,
     ) -> io::Result<Spawned> {
         let number = self.started.fetch_add(1, Ordering::Relaxed) % MAX_TAGS;
-        let tag = ProcessTag(self.prefix * MAX_TAGS + number);
+        let tag = ProcessTag(self.prefix() * MAX_TAGS + number);
         let _spawning = lock_spawning();
         let previous = replace_limit(tag.0);
         let is_marked = ProcessTag::of(Pid::this()) == Some(tag);
@@ -257,7 +261,7 @@ fn own_prefix() -> u64 {
 }
 
 /// The process that listens on a socket of this machine.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(PartialEq, Eq, PartialOrd, Ord, serde::Deserialize, serde::Serialize)]
 pub enum Listener {
     /// This process, or one of its commands.
     Own,
@@ -286,6 +290,9 @@ impl Listener {
 }
 
 pub fn tcp_listener(port: u16) -> Option<Listener> {
+    if let Some(listener) = parent::ask(&Query::TcpListener(port)) {
+        return listener;
+    }
     let find = || all_sockets(&[TCP_LISTEN]).into_iter().find(|socket| socket.local.port() == port);
     let Socket { inode, user, .. } = find()?;
     // A socket also has no process if it was closed during the search.
@@ -294,6 +301,9 @@ pub fn tcp_listener(port: u16) -> Option<Listener> {
 
 /// A relative path may stand for several sockets. It is the test's own only if all of them are.
 pub fn unix_listener(path: &Path) -> Option<Listener> {
+    if let Some(listener) = parent::ask(&Query::UnixListener(path.into())) {
+        return listener;
+    }
     let may_be_same = |bound: &Path| {
         if path.is_relative() || bound.is_relative() {
             return path.file_name() == bound.file_name();

@@ -94,6 +94,10 @@ impl Gate {
         refusals.collect()
     }
 
+    pub fn has_allowed_server(&self) -> bool {
+        lock(&self.attempts).values().any(Decision::allows)
+    }
+
     pub fn has_refused_application(&self) -> bool {
         let mut refusals = self.refusals().into_iter();
         refusals.any(|refusal| refusal.client.is_application() && !refusal.is_optional)
@@ -160,6 +164,7 @@ impl Observer for ClientObserver {
             return true;
         }
         lock(&self.gate.attempts).entry(attempt).or_insert(decision).allows()
+            && !policy.is_self_contained
     }
 
     fn writes_file(&self, path: &Path) {

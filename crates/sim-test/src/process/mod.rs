@@ -14,6 +14,7 @@ mod group;
 mod input_errors;
 mod log;
 mod overlay;
+pub mod parent;
 mod policy;
 pub mod port;
 mod refusal;
@@ -42,7 +43,7 @@ use seedlog_clock::{Clock, Observer};
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::descendants::Tracker;
-pub use self::descendants::is_internal_file;
+pub use self::descendants::{is_internal_file, tcp_listener, unix_listener};
 pub use self::dialog::{Dialog, DialogError};
 pub use self::environment::{InImage, Parameters, preset_variables};
 use self::error::CommandFailure;
@@ -178,7 +179,7 @@ impl Workspace {
         seedlog_isolation::close_files_on_exec();
         let nanos = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
         let directory =
-            std::env::temp_dir().join(format!("seedlog-{}-{nanos}", std::process::id()));
+            std::env::temp_dir().join(format!("seedlog-{:07}-{nanos:09}", std::process::id()));
         let directory = std::path::absolute(&directory).unwrap_or(directory);
         let created = std::fs::DirBuilder::new().mode(0o700).create(&directory);
         created

@@ -109,6 +109,8 @@ pub struct Policy {
     /// The variables and the arguments that have a URL.
     urls: Vec<String>,
     workspace: PathBuf,
+    /// Whether the trial has to start again before it can use an outside server.
+    pub is_self_contained: bool,
 }
 
 impl Policy {
@@ -130,6 +132,7 @@ impl Policy {
             checked: known.checked,
             urls,
             workspace: workspace.directory.clone(),
+            is_self_contained: false,
         }
     }
 

@@ -43,7 +43,7 @@ const LOOKUPS: u32 = 3;
 /// Listing the processes takes much longer than listing their sockets.
 const LOOKS_PER_LISTING: u32 = 4;
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize, serde::Serialize)]
 pub enum Peer {
     Tcp(SocketAddr),
     Unix(PathBuf),

@@ -19,7 +19,8 @@ const MAX_ROWS: u32 = 1_000_000;
 
 /// The columns that each collection and each pattern of keys has had in any trial, by store. With
 /// these, one that does not exist yet is an empty table.
-pub type KnownColumns = Mutex<BTreeMap<usize, BTreeMap<String, Vec<String>>>>;
+pub type KnownColumns = Mutex<Columns>;
+pub type Columns = BTreeMap<usize, BTreeMap<String, Vec<String>>>;
 
 pub struct Mirror<'a> {
     test: &'a Test,

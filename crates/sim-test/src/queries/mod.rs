@@ -18,8 +18,8 @@ use seedlog::time::Instant;
 use seedlog_clock::Clock;
 use seedlog_stores::{QueryError, ResultSet};
 
-pub use self::mirror::KnownColumns;
 use self::mirror::Mirror;
+pub use self::mirror::{Columns, KnownColumns};
 use self::rows::{MAX_ROWS, bad_rows};
 use self::sqlite::query_error;
 use crate::cluster::{Cluster, ClusterError};
@@ -31,6 +31,8 @@ use crate::spec::{Query, Test};
 
 /// Under load, the pause after the queries is this many times as long as they took.
 const SAMPLING_FACTOR: u32 = 9;
+/// Computing takes no simulated time, so the cost of a sample is estimated.
+const SIMULATED_COST_PER_INPUT: Duration = Duration::from_micros(10);
 /// A state that lasts this long is always read, such as one in the middle of a fault.
 const LASTING_STATE: Duration = Duration::from_millis(600);
 
@@ -377,7 +379,12 @@ impl<'a> Checker<'a> {
         }
         if self.is_due(occasion, commits > 0, systems.now()) {
             self.read_state(&indexes, occasion, systems, is_quiet);
-            self.next_sample = RealInstant::now() + started.elapsed() * SAMPLING_FACTOR;
+            let mut cost = started.elapsed();
+            if systems.history.clock.is_simulated() {
+                cost += SIMULATED_COST_PER_INPUT
+                    * u32::try_from(systems.history.inputs().len()).unwrap_or(u32::MAX);
+            }
+            self.next_sample = RealInstant::now() + cost * SAMPLING_FACTOR;
         }
         self.count(commits, systems.history);
         state.waiting = match occasion {

@@ -1,12 +1,13 @@
 //! The embedded SQLite, which has the records, the calls and copies of the tables of all stores.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rusqlite::config::DbConfig;
 use rusqlite::limits::Limit;
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, ErrorCode, params, params_from_iter};
+use seedlog_scheduler::real_system_time;
 use seedlog_stores::{QueryError, ResultColumn, ResultSet, ValueKind};
 
 use crate::cluster::CommittedRecord;
@@ -243,10 +244,10 @@ impl Sqlite {
     }
 
     pub fn query(&mut self, sql: &str, limit: usize) -> rusqlite::Result<ResultSet> {
-        let deadline = Instant::now() + TIME_LIMIT;
+        let deadline = real_system_time() + TIME_LIMIT;
         self.connection.progress_handler(
             INSTRUCTIONS_BETWEEN_CHECKS,
-            Some(move || Instant::now() >= deadline),
+            Some(move || real_system_time() >= deadline),
         )?;
         let result = self.select(sql, limit);
         self.connection.progress_handler(0, None::<fn() -> bool>)?;

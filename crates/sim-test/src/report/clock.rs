@@ -6,7 +6,21 @@ use serde_json::{Value, json};
 use super::{Row, Settings};
 use crate::fault::Class;
 use crate::history::describe_duration;
-use crate::search::Results;
+use crate::search::{Finding, Results};
+use crate::trial::Seed;
+
+const MAX_DISTURBANCES: usize = 3;
+
+/// Points out a failure that has needed the delays of its seed.
+pub fn timing(finding: &Finding) -> Option<Row> {
+    let Finding { trial, reruns, .. } = finding;
+    let seed = Seed(trial.observations.clock.conditions?.seed);
+    let text = "it fails only with some seeds; in this trial, threads paused for up to 10 ms at \
+                some system calls, so look for a race too";
+    let needs_delays =
+        reruns.is_exact && reruns.reproduced < reruns.count && seed.has_long_delays();
+    needs_delays.then(|| ("timing", text.into()))
+}
 
 /// Returns the servers whose clock differs from the application's.
 fn outside_servers(test: &Settings, results: &Results) -> Vec<String> {
@@ -40,6 +54,14 @@ pub fn rows(test: &Settings, results: &Results) -> Vec<Row> {
         None => String::new(),
     };
     let mut rows = vec![("clock", format!("{clock}{outage}"))];
+    rows.extend(times.comparison.clone().map(|text| ("exact", text)));
+    if !times.disturbances.is_empty() {
+        let reasons = Vec::from_iter(times.disturbances.iter().take(MAX_DISTURBANCES).cloned());
+        rows.push((
+            "seed",
+            format!("a trial may not repeat, because {}", reasons.join(", and because ")),
+        ));
+    }
     if let servers @ [_, ..] = &outside_servers(test, results)[..] {
         let text = format!(
             "the expiry of keys, leases and idle connections in {}, because an outside server \
@@ -65,6 +87,8 @@ pub fn json(test: &Settings, results: &Results) -> Value {
         "fallback": results.fallback.as_ref().map(ToString::to_string),
         "simulated_ms": millis(times.real + times.skipped),
         "real_ms": millis(times.real),
+        "may_not_repeat": times.disturbances,
+        "start_time": times.start_time,
         "longest_outage_ms": times.longest_outage.map(millis),
         "outside_servers": outside_servers(test, results),
     })

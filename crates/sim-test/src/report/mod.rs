@@ -28,7 +28,6 @@ use seedlog_sim_run::run::{Verdict, shell_word};
 use serde_json::{Map, Value, json};
 
 use crate::claim::Kind;
-use crate::clock::Schedule;
 use crate::code::Place;
 use crate::conclusion::Pass;
 use crate::coverage::{Coverage, Example};
@@ -87,6 +86,7 @@ impl Totals {
             "invariants": invariants::json(results),
             "doubts": reasons.clone().map(ToString::to_string).collect::<Value>(),
             "doubt_ids": reasons.map(|reason| reason.id.name()).collect::<Value>(),
+            "digest": results.digest,
             "clock": clock::json(test, results),
             "kafka": test.kafka,
             "classes": classes.json(),
@@ -186,7 +186,7 @@ impl Outcome {
         self.steps = facts.iter().map(note).collect();
         self.facts = facts;
         self.log = trial.log.clone();
-        self.replay = test.replay_file(faults, trial.history.schedule);
+        self.replay = test.replay_file(faults, Some(trial));
         self.shows_trial = self.verdict != Verdict::Held;
         self
     }
@@ -206,6 +206,9 @@ impl Outcome {
             0 => format!("{summary} (not run again"),
             _ => format!("{summary} (reproduced {reproduced} of {count} times"),
         };
+        if reruns.is_exact {
+            summary += ", and exactly with one seed";
+        }
         if without_result > 0 {
             let _ = write!(summary, "; {without_result} stalled or missed the fault");
         }
@@ -241,6 +244,7 @@ impl Outcome {
             outcome.invariant = test.invariants.get(*index).cloned();
         }
         outcome.rows.extend(diagnosis.interleaving.iter().flat_map(race::rows));
+        outcome.rows.extend(clock::timing(finding));
         outcome.rows.push(("cause", diagnosis.explanation.clone()));
         outcome.rows.extend(diagnosis.culprit.map(|culprit| {
             let text = match culprit {
@@ -367,15 +371,13 @@ impl Outcome {
                     Some(example) => {
                         let mut outcome = outcome.with_round(test, example);
                         if !first.faults.is_empty() {
-                            let schedule = example.trial.history.schedule;
-                            outcome.replay = test.replay_file(&first.faults, schedule);
+                            outcome.replay = test.replay_file(&first.faults, None);
                         }
                         (outcome, Some(&example.trial))
                     }
                     None => {
                         let trial = sample.as_ref().map(|it| &it.trial);
-                        outcome.replay = trial
-                            .and_then(|_| test.replay_file(&first.faults, Schedule::Overlapping));
+                        outcome.replay = trial.and_then(|_| test.replay_file(&first.faults, None));
                         outcome.log = trial.map(|it| it.log.clone()).unwrap_or_default();
                         (outcome, trial)
                     }
@@ -520,7 +522,8 @@ impl Outcome {
         if self.replay_path.is_some() {
             json.extend(object(json!({ "replay": self.replay_path, "log": self.log_path })));
         }
-        if let Some(Finding { diagnosis, faults, reruns, found_after, .. }) = &self.finding {
+        if let Some(Finding { diagnosis, faults, reruns, found_after, trial, .. }) = &self.finding {
+            let usage = &trial.observations.clock;
             let Diagnosis { violation, count, cause, software, library, .. } = diagnosis;
             let kind = match violation {
                 Violation::Check => "check",
@@ -536,6 +539,8 @@ impl Outcome {
                 "fix": diagnosis.fix, "culprit": diagnosis.culprit.map(Culprit::key),
                 "client": library, "faults": faults, "reproduced": reruns.reproduced,
                 "reruns": reruns.count, "reruns_without_result": reruns.without_result,
+                "digest": usage.digest, "repeats_exactly": reruns.is_exact,
+                "trial_seed": usage.conditions.map(|conditions| conditions.seed),
                 "reruns_with_same_input": reruns.with_same_input,
                 "known_issue": KnownIssue::find(*software, *cause).map(KnownIssue::link),
                 "found_after_ms": seedlog::time::millis(*found_after),

@@ -4,10 +4,12 @@ use seedlog_catalog::stores::{StoreKind, store_named};
 use serde::{Deserialize, Serialize};
 
 use crate::claim::{Claim, Kind};
-use crate::clock::Schedule;
 use crate::fault::{Class, Fault};
 use crate::plan::Shard;
+use crate::spec::RecordedTrial;
 use crate::spec::{Accepted, Test};
+use crate::transcript::Transcript;
+use crate::trial::Finished;
 
 #[derive(Clone, Deserialize, Serialize)]
 pub struct Settings {
@@ -81,7 +83,21 @@ impl Settings {
         Kind::Changed.bound(&self.claims).is_some()
     }
 
-    pub fn replay_file(&self, faults: &[Fault], schedule: Schedule) -> Option<String> {
-        Some(self.test.as_ref()?.replay_file(faults, schedule))
+    pub fn replay_file(&self, faults: &[Fault], trial: Option<&Finished>) -> Option<String> {
+        Some(self.test.as_ref()?.replay_file(faults, trial.and_then(|trial| record(trial, faults))))
     }
+}
+
+/// Returns what repeats a trial, for a replay file with some faults.
+fn record(trial: &Finished, faults: &[Fault]) -> Option<RecordedTrial> {
+    let usage = &trial.observations.clock;
+    let conditions = usage.conditions?;
+    Some(RecordedTrial {
+        seed: conditions.seed,
+        digest: usage.digest?,
+        checkpoints: Transcript::of(&trial.history).checkpoints(),
+        from_search: !conditions.is_rerun,
+        repeats_loss: conditions.repeats_loss,
+        fault: Some(trial.planned_faults()).filter(|planned| planned != faults),
+    })
 }

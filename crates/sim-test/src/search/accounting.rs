@@ -60,7 +60,7 @@ impl JudgedTrial<'_> {
     /// Adds it to the results. Their coverage is separate, because running trials may share it.
     pub fn count(&self, results: &mut Results, coverage: &mut Coverage) {
         let trial = self.review.trial;
-        results.counted.push(trial.id);
+        results.add_trial(trial);
         results.add_accepted(&self.suspects);
         results.add_accepted(&self.tolerated);
         let ids = trial.rounds.iter().map(|round| round.job.id);

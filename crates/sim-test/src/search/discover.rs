@@ -1,7 +1,6 @@
 //! Starts the application up to three times to discover its topics.
 
 use std::sync::Mutex;
-use std::sync::atomic::AtomicUsize;
 
 use super::{Console, SearchError, Undecided, advice, fallback, scheduler, topic_names};
 use crate::clock::ClockKind;
@@ -103,13 +102,11 @@ impl Runner<'_> {
     }
 
     fn run(&mut self, test: &Test, inputs: &Inputs) -> Result<Finished, SearchError> {
-        // The later trials keep their numbers, on which their schedules depend.
         let context = Context {
             test,
             inputs,
             clock: self.clock,
             records: false,
-            trials: &AtomicUsize::new(0),
             first_write: &Mutex::new(None),
             ..*self.context
         };

@@ -48,6 +48,13 @@ pub enum SearchError {
     #[error("--replay: the file has no [[test.fault]]; pass it without --replay to search")]
     NoFaults,
     #[error(
+        "--exact needs --replay with a file that has [test.trial]; a test on the simulated clock \
+         writes one"
+    )]
+    NoRecordedTrial,
+    #[error("--exact needs the simulated clock; remove --clock real")]
+    ExactOnRealClock,
+    #[error(
         "--kafka: topics are not discovered on a real cluster; name them with --input and \
          --output, or run the test without --kafka to see them"
     )]

@@ -1,25 +1,26 @@
 //! Runs the planned cases and then random pairs, until one fails repeatedly or the time is up.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::confirm::{Doubtful, InputLimit, Suspect};
 use super::progress::Progress;
 use super::scheduler::{self, Work};
+use super::sequence::{Batch, Sequence};
 use super::shrink::has_workload;
 use super::{Finding, Monitor, Results, Search, SearchError, Undecided, lock};
 use crate::baseline::Baseline;
 use crate::blind_spots::{blind_spots, unjudged_order, untested_rules};
-use crate::claim::Kind;
-use crate::clock;
+use crate::claim::{Kind, highest_bound};
 use crate::coverage::{Coverage, Extent, Status};
 use crate::diagnosis::{Cause, Diagnosis};
 use crate::fault::{Action, Fault, main_fault};
 use crate::plan::{Case, SLOW_START};
-use crate::report::{describe_requests, describe_rounds, number};
-use crate::trial::{Context, Finished, Job, Miss, Schedule, State, run_with_faults};
+use crate::report::{describe_requests, describe_rounds};
+use crate::trial::{Context, Finished, Job, Miss, Schedule, Seed, State, run_with_faults};
 use crate::undecided::UndecidedReason;
 use crate::untested;
 use crate::verdict::Violation;
@@ -29,8 +30,6 @@ use crate::verdict::Violation;
 const GRACE: Duration = Duration::from_secs(3);
 /// With `--keep-going`, the number of failures with one cause that are kept for confirmation.
 const SUSPECTS_PER_CAUSE: usize = 2;
-/// One in this many trials without an essential case has an ordered schedule.
-const ORDERED_EVERY: usize = 3;
 
 /// The first failure of a search that stops at one.
 #[derive(Clone, Copy)]
@@ -53,8 +52,9 @@ struct Exploration<'a> {
     deadline: Instant,
     failure: Mutex<Option<Failure>>,
     progress: Mutex<Progress>,
-    /// The number of trials that could have had either schedule.
-    optional_trials: AtomicUsize,
+    /// With the real clock, nothing repeats, so each trial takes its cases as it goes.
+    sequence: Option<Mutex<Sequence>>,
+    seed: u64,
 }
 
 impl Exploration<'_> {
@@ -79,17 +79,13 @@ impl Exploration<'_> {
         case.is_long() && !self.context.clock.is_simulated()
     }
 
-    /// Chooses the schedule of a trial. An ordered one could hide a race from an essential case.
-    fn schedule_for(&self, first: &Job) -> clock::Schedule {
-        if first.case.is_essential || !self.context.clock.is_simulated() {
-            return clock::Schedule::Overlapping;
-        }
-        let count = self.optional_trials.fetch_add(1, Ordering::Relaxed) + 1;
-        if !count.is_multiple_of(ORDERED_EVERY) {
-            return clock::Schedule::Overlapping;
-        }
-        let seed = u64::from(self.context.test.spec.seed.unwrap_or(1));
-        clock::Schedule::Ordered { seed: seed + number(count / ORDERED_EVERY) }
+    /// Plans further trials of the sequence, and returns the next one to count if it has ended.
+    fn next_result(&self) -> Option<Finished> {
+        let mut sequence = lock(self.sequence.as_ref().filter(|_| lock(&self.failure).is_none())?);
+        let mut coverage = lock(&self.coverage);
+        sequence.fill(&mut coverage);
+        let is_cut_short = self.should_stop() || Instant::now() >= self.soft_deadline;
+        sequence.next_result(&mut coverage, is_cut_short)
     }
 
     fn progress(&self) -> String {
@@ -102,8 +98,8 @@ impl Exploration<'_> {
 /// The cases of one trial.
 struct Cases<'a> {
     exploration: &'a Exploration<'a>,
-    schedule: clock::Schedule,
-    has_one_round: bool,
+    /// Its further cases, if they are planned.
+    planned: Option<RefCell<VecDeque<Job>>>,
     /// The entry of the current round.
     current: Cell<usize>,
 }
@@ -111,14 +107,13 @@ struct Cases<'a> {
 impl Schedule for Cases<'_> {
     fn next(&self, state: State) -> Option<Job> {
         lock(&self.exploration.progress).ended.insert(self.current.get());
-        if self.has_one_round {
-            return None;
-        }
-        let job = self.exploration.take(Some(state))?;
-        if job.case.is_essential && self.schedule != clock::Schedule::Overlapping {
-            lock(&self.exploration.coverage).entries[job.id].status = Status::Waiting;
-            return None;
-        }
+        let job = match &self.planned {
+            Some(jobs) => jobs
+                .borrow_mut()
+                .pop_front()
+                .filter(|job| self.is_cancelled(job) || !self.is_aborted(job))?,
+            None => self.exploration.take(Some(state))?,
+        };
         self.current.set(job.id);
         Some(job)
     }
@@ -135,7 +130,10 @@ impl Schedule for Cases<'_> {
         let exploration = self.exploration;
         (exploration.context.workspace.is_interrupted)()
             || lock(&exploration.failure).is_some_and(|failure| {
-                current.case.is_long() || current.id >= failure.id || failure.at.elapsed() > GRACE
+                exploration.sequence.is_some()
+                    || current.case.is_long()
+                    || current.id >= failure.id
+                    || failure.at.elapsed() > GRACE
             })
     }
 
@@ -145,19 +143,23 @@ impl Schedule for Cases<'_> {
 }
 
 impl Work for Exploration<'_> {
-    type Task = Job;
+    type Task = Batch;
+    type Output = Option<Finished>;
 
-    fn next(&self) -> Option<Job> {
-        self.take(None).or_else(|| {
-            if self.should_stop() || lock(&self.failure).is_some() {
-                return None;
-            }
+    fn next(&self) -> Option<Batch> {
+        if self.should_stop() || lock(&self.failure).is_some() {
+            return None;
+        } else if let Some(sequence) = &self.sequence {
+            return lock(sequence).start_next(Instant::now() >= self.soft_deadline);
+        }
+        let job = self.take(None).or_else(|| {
             let id = lock(&self.deferred).pop()?;
             Some(Job { id, case: lock(&self.coverage).entries[id].case.clone() })
-        })
+        });
+        job.map(Batch::from)
     }
 
-    fn next_in_background(&self) -> Option<Job> {
+    fn next_in_background(&self) -> Option<Batch> {
         if self.should_stop() || lock(&self.failure).is_some() {
             return None;
         }
@@ -166,20 +168,26 @@ impl Work for Exploration<'_> {
             .iter()
             .position(|entry| entry.status == Status::Waiting && self.is_slow(&entry.case))?;
         entries[id].status = Status::Running;
-        Some(Job { id, case: entries[id].case.clone() })
+        Some(Job { id, case: entries[id].case.clone() }.into())
     }
 
-    fn run(&self, job: Job) -> Result<Finished, SearchError> {
-        let schedule = self.schedule_for(&job);
+    /// Returns nothing if the sequence keeps the trial.
+    fn run(&self, Batch { index, mut jobs }: Batch) -> Result<Option<Finished>, SearchError> {
+        let first = jobs.pop_front().expect("a batch has a job");
+        let is_planned = self.sequence.is_some() || self.is_slow(&first.case);
         let cases = Cases {
             exploration: self,
-            schedule,
-            has_one_round: self.is_slow(&job.case),
-            current: job.id.into(),
+            planned: is_planned.then(|| jobs.into()),
+            current: first.id.into(),
         };
-        let context = Context { schedule, ..*self.context };
-        let trial = run_with_faults(&context, self.baseline, job, &cases)?;
-        self.monitor.accept(trial)
+        let context = Context { seed: Seed::of_search(self.seed, index), ..*self.context };
+        let trial =
+            self.monitor.accept(run_with_faults(&context, self.baseline, first, &cases)?)?;
+        let Some(sequence) = &self.sequence else { return Ok(Some(trial)) };
+        lock(&self.progress).ended.insert(cases.current.get());
+        let is_cancelled = lock(&self.failure).is_some();
+        lock(sequence).end(index, trial, is_cancelled);
+        Ok(None)
     }
 
     fn is_ramping_up(&self) -> bool {
@@ -266,6 +274,9 @@ impl Search<'_> {
             Extent::Essential | Extent::Plan | Extent::Unlimited => test.extent,
         };
         let mut coverage = Coverage::new(plan);
+        let can_repeat = baseline.can_repeat && highest_bound(&test.claims) == 0;
+        let sequence =
+            self.context.clock.is_simulated().then(|| Sequence::new(extent, can_repeat).into());
         let exploration = Exploration {
             context: self.context,
             baseline,
@@ -278,7 +289,8 @@ impl Search<'_> {
             deadline,
             failure: Mutex::new(None),
             progress: Mutex::new(Progress::new(speed.unwrap_or(1), self.jobs.min)),
-            optional_trials: AtomicUsize::new(0),
+            sequence,
+            seed: self.scope().seed,
         };
         // Records that are out of order without any fault need none to be shown.
         let mut suspects = Vec::new();
@@ -305,6 +317,7 @@ impl Search<'_> {
         }
         results.findings.sort_by_key(|finding| finding.reruns.reproduced == 0);
         results.coverage = std::mem::take(&mut lock(&exploration.coverage));
+        exploration.sequence.iter().for_each(|it| lock(it).close(&mut results.coverage));
         for id in dismissed.cases {
             if let Some(entry) = results.coverage.entries.get_mut(id) {
                 entry.status = Status::Missed(Miss::Unjudged);
@@ -369,7 +382,7 @@ impl Search<'_> {
         let baseline = exploration.baseline;
         let mut suspects: Vec<Suspect> = Vec::new();
         *lock(&exploration.failure) = None;
-        let mut done = |trial: Finished| {
+        let mut count = |trial: Finished| {
             for suspect in self.record(exploration, &trial, results) {
                 if !dismissed.limits.is_empty()
                     && doubtful(baseline, &suspect)
@@ -397,9 +410,17 @@ impl Search<'_> {
                 suspects.push(suspect);
             }
         };
+        let mut done = |trial: Option<Finished>| {
+            trial
+                .into_iter()
+                .chain(std::iter::from_fn(|| exploration.next_result()))
+                .for_each(&mut count)
+        };
+        done(None);
         scheduler::run(exploration, self.jobs, &mut done, &|| {
             (self.console.progress)(&exploration.progress())
         })?;
+        done(None);
         suspects.sort_by_key(|suspect| {
             let faults = suspect.example.faults();
             (faults.iter().any(Fault::is_long), has_workload(faults), suspect.id())

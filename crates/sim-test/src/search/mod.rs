@@ -1,6 +1,6 @@
 //! The phases of a test: the runs without faults (`normal`, with `adapt`, `competition` and
-//! `advice`), the search (`explore`, with its `accounting`), and the confirmation of a failure
-//! (`confirm`).
+//! `advice`), the search (`explore`, with its `sequence` and `accounting`), and the confirmation
+//! of a failure (`confirm`).
 //!
 //! If the `monitor` finds that the
 //! simulated clock does not work, they begin again with the real one (`fallback`). A test without
@@ -27,6 +27,7 @@ mod progress;
 mod results;
 mod scheduler;
 mod scope;
+mod sequence;
 mod shrink;
 mod topic_names;
 
@@ -37,7 +38,7 @@ use std::time::{Duration, Instant};
 
 use crate::baseline::Baseline;
 use crate::blind_spots::describe_container;
-use crate::clock::{ClockKind, Schedule};
+use crate::clock::ClockKind;
 use crate::cluster::Kafka;
 pub use crate::conclusion::Undecided;
 use crate::coverage::Extent;
@@ -50,7 +51,7 @@ use crate::process::{UserPostgres, Workspace, inherited_variables, lock};
 use crate::report::{Outcome, describe_baseline};
 use crate::secrets::Secrets;
 use crate::spec::Test;
-use crate::trial::{Context, Shared, run_setup};
+use crate::trial::{Context, Seed, Shared, run_setup};
 use crate::undecided::ReasonId;
 pub use accept::{failed_call, is_acceptable};
 pub use accounting::Accounting;
@@ -200,6 +201,11 @@ fn run_on_cluster(
 ) -> Result<Outcome, SearchError> {
     let skipped = &Skipped::parse(&test.options.skip)?;
     let replayed = is_replay.then(|| replayed_faults(test)).transpose()?;
+    if test.options.exact && (!is_replay || test.options.trial.is_none()) {
+        return Err(SearchError::NoRecordedTrial);
+    } else if test.options.exact && test.options.clock == Some(ClockKind::Real) {
+        return Err(SearchError::ExactOnRealClock);
+    }
     let mode = Mode { skipped, replayed, kafka: None, records: keeps_cluster, secrets };
     let Some(options) = &test.kafka else { return run(test, mode, console) };
     if lacks_topics(test) {
@@ -293,14 +299,14 @@ fn with_context<T>(
         inputs: &inputs.clone(),
         workspace: &workspace,
         clock: test.options.clock.unwrap_or(ClockKind::Simulated),
-        schedule: Schedule::Overlapping,
+        seed: Seed::default(),
+        occupied_ports: &[],
         stores: &[],
         user_postgres: &user_postgres,
         kafka: None,
         may_trace: true,
         shared,
         records: false,
-        trials: &AtomicUsize::new(0),
         starting: &AtomicUsize::new(0),
         first_write: &Mutex::new(None),
     };
@@ -407,8 +413,18 @@ fn run_with_fallback(
     started: Instant,
 ) -> Result<adapt::Attempt, SearchError> {
     let preparation = started.elapsed();
-    match run_phases(context, mode, console, started, preparation) {
-        Err(SearchError::Clock(reason)) if context.test.options.clock.is_none() => {
+    let options = &context.test.options;
+    let mut result = run_phases(context, mode, console, started, preparation);
+    if matches!(result, Err(SearchError::Clock(Fallback::Differs))) && context.is_self_contained() {
+        (console.line)(&format!(
+            "using the network and the date of this machine, because {}",
+            Fallback::Differs
+        ));
+        context.shared.use_host();
+        result = run_phases(context, mode, console, started, preparation);
+    }
+    match result {
+        Err(SearchError::Clock(reason)) if options.clock.is_none() && !options.exact => {
             (console.line)(&format!("using the real clock, because {reason}"));
             // What the clock does not support, such as a debugger, may not work under any tracer.
             let may_trace = !matches!(reason, Fallback::Unsupported(_));
@@ -455,6 +471,7 @@ fn run_phases(
     let mut attempt =
         search.run_without_competition().inspect_err(|_| search.note_unexplained_failures())?;
     if let Some(finding) = lock(&search.monitor.finding).take() {
+        search.compare_with_record(&finding.trial);
         attempt.results = Results {
             normal_runs: finding.evidence.clone(),
             findings: vec![finding],
@@ -482,6 +499,8 @@ fn run_phases(
     attempt.results.clock = context.clock;
     attempt.results.topics_seen = lock(&search.monitor.topics).clone();
     attempt.results.times = lock(&search.monitor.times).clone();
+    attempt.results.times.start_time =
+        context.is_self_contained().then(|| test.start_time().as_secs());
     Ok(attempt)
 }
 

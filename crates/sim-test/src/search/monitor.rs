@@ -29,6 +29,15 @@ pub struct Times {
     pub outside_servers: BTreeSet<String>,
     /// The dependencies whose silence the application has waited out.
     pub awaited: BTreeSet<String>,
+    /// Why a seed may not give the same trial again. This includes the runs without faults.
+    #[serde(default)]
+    pub disturbances: BTreeSet<String>,
+    /// How the recorded trial of a replay file has compared.
+    #[serde(default)]
+    pub comparison: Option<String>,
+    /// The value of `start-time`, if trials have used it.
+    #[serde(default)]
+    pub start_time: Option<u64>,
 }
 
 /// Returns the dependency of a long silence during which an instance did nothing more about it.
@@ -68,6 +77,8 @@ impl Times {
 #[derive(Default)]
 pub struct Monitor {
     pub first_reproduction: FirstReproduction,
+    /// The latest single rerun, which need not run again.
+    pub last_rerun: Mutex<Option<Finished>>,
     pub times: Mutex<Times>,
     pub topics: Mutex<TopicsSeen>,
     /// Every run without faults with the current form of the inputs, also the repeated ones.
@@ -86,6 +97,7 @@ impl Monitor {
             return Err(SearchError::OutputFiles(trial.observations.output_files));
         }
         lock(&self.topics).add(&trial.history);
+        lock(&self.times).disturbances.extend(trial.observations.clock.disturbances.clone());
         if !trial.rounds.is_empty() {
             lock(&self.times).add(&trial);
         }

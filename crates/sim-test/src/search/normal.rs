@@ -1,15 +1,13 @@
 //! Runs the application twice without faults, and derives the baseline.
 //!
-//! Unless the user has chosen a clock, the first run has the real one. So the comparison of the two
-//! runs also shows whether the simulated clock changes the outputs, and needs no further run.
+//! Unless the user has chosen a clock, a third run has the real one. It shows whether the simulated
+//! clock changes the outputs. If it does not, the baseline depends only on the two seeded runs.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
-
-use seedlog_stores::StoreErrorKind;
 
 use super::adapt::shows_state;
 use super::advice::{self, rejections};
@@ -24,12 +22,11 @@ use crate::history::Destination;
 use crate::obstacle::{Failure, instance_conflict, unused_dependency};
 use crate::rules::names::may_have_state;
 use crate::spec::{Test, Transport};
-use crate::trial::{Context, End, Fatal, Finished, Hint, run_without_faults};
+use crate::trial::{Context, End, Fatal, Finished, Hint, Seed, run_without_faults};
 use crate::undecided::ReasonId;
 
 /// The least time by which one of two simultaneous runs may end after the other.
 const MAX_LAG: Duration = Duration::from_secs(20);
-const MANY_REJECTIONS: usize = 10;
 const CANNOT_FLUSH: &str = "the application keeps its last outputs in a buffer, and treats an \
     input differently when it is repeated with a new token, so those outputs cannot be judged";
 
@@ -104,21 +101,10 @@ fn has_cleaned_up(run: &Finished) -> bool {
     first.is_some_and(|trace| trace.rows.keys().any(|table| trace.has_deleted_row(table)))
 }
 
-/// Returns whether a run that has stalled may only have needed a longer wait.
-fn may_be_waiting(run: &Finished) -> bool {
-    !run.history.clock.is_simulated()
-        && !run.history.inputs().is_empty()
-        && run.history.evaluations.violation.is_none()
-        && run.observations.exits == 0
-        && run.history.logged_errors.rejected_inputs
-            < run.history.inputs().len().min(MANY_REJECTIONS)
-}
-
 /// Attributes a failure to start to the simulated clock, until the real one fails too.
 pub(super) fn search_error(context: &Context<'_>, fatal: Fatal) -> SearchError {
     let may_fall_back = context.clock.is_simulated() && context.test.options.clock.is_none();
-    let is_start = matches!(&fatal, Fatal::Store(error) if error.kind() == StoreErrorKind::Start);
-    if may_fall_back && (is_start || matches!(fatal, Fatal::Clock(_) | Fatal::Dependency(_))) {
+    if may_fall_back && fatal.may_be_due_to_clock() {
         return Fallback::CannotStart(fatal.to_string()).into();
     }
     SearchError::Trial(fatal)
@@ -132,43 +118,59 @@ impl Search<'_> {
         let work = timing.per_input * u32::try_from(count).unwrap_or(u32::MAX);
         run.history.clock.is_simulated()
             && run.end == End::Settled
-            && (timing.gap > self.context.test.idle
-                || timing.commit_delay.max(work) > run.observations.clock.real.max(MAX_LAG))
+            && (timing.gap > self.context.test.idle || timing.commit_delay.max(work) > MAX_LAG)
     }
 
-    /// Returns whether the baseline needs a second simulated run instead of the real one.
-    fn needs_simulated_pair(&self, real: &Finished, simulated: &Finished) -> bool {
-        // State is compared at the end, after waits that only the simulated clock has.
-        let compares_state = self.context.inputs.is_fixed && !self.differ(real, simulated);
-        self.waits_long(simulated)
-            || compares_state
-            || real.history.rest_failure().is_some()
-            || (has_cleaned_up(simulated) && !has_cleaned_up(real))
+    /// Returns whether the run with the real clock must be one of the two that are compared.
+    fn contradicts(&self, real: &Finished, simulated: &Finished) -> bool {
+        if simulated.end != End::Settled || real.history.evaluations.violation.is_some() {
+            return real.end == End::Settled || simulated.end == End::Settled;
+        }
+        // Only the simulated clock waits long enough for these.
+        let is_explained = real.history.rest_failure().is_some()
+            || (has_cleaned_up(simulated) && !has_cleaned_up(real));
+        !is_explained && self.differ(real, simulated)
     }
 
+    /// Returns two runs. If one has the real clock, it comes first.
     fn run_twice(&self) -> Result<Vec<Finished>, SearchError> {
         let Context { test, clock, .. } = *self.context;
-        if test.step_layout().wait > test.idle {
-            return self.run_with_clocks(&[clock, clock]);
-        }
-        let runs = self.run_with_clocks(&[test.options.clock.unwrap_or(ClockKind::Real), clock])?;
-        if let [real, simulated] = &runs[..]
-            && real.history.clock != clock
-            && simulated.end == End::Settled
-            && self.needs_simulated_pair(real, simulated)
-            && real.history.evaluations.violation.is_none()
-            && self.has_time()
+        let mut runs = self.run_with_clock(clock, 2)?;
+        let is_decided = |run: &Finished| {
+            lacks_server(run) || self.waits_long(run) || run.history.evaluations.violation.is_some()
+        };
+        let needs_real_run = clock.is_simulated()
+            && test.options.clock.is_none()
+            && !test.options.exact
+            && test.step_layout().wait <= test.idle
+            && !runs.iter().any(is_decided)
+            && !matches!(&runs[..], [one, other] if (one.end == End::Settled || other.end == End::Settled) && self.differ(one, other));
+        if needs_real_run
+            && let Some(real) = self.run_with_clock(ClockKind::Real, 1)?.pop()
+            && let Some(simulated) = runs.pop_if(|simulated| self.contradicts(&real, simulated))
         {
-            return self.run_with_clocks(&[clock, clock]);
+            return Ok(vec![real, simulated]);
         }
         Ok(runs)
     }
 
-    /// Runs the application with each clock. One at a time, it stops after a failure. The runs with
-    /// the real clock come first in the result.
-    pub(super) fn run_with_clocks(
+    /// Returns whether the application works as in a run while another instance has its port.
+    fn tolerates_used_port(&self, port: u16, run: &Finished) -> Result<bool, SearchError> {
+        let context = Context { occupied_ports: &[port], ..*self.context };
+        let trial = |_: usize, is_aborted: &dyn Fn() -> bool| {
+            Ok(run_without_faults(&context, is_aborted, &|_| {})?)
+        };
+        let activity = "running the application while its port is in use";
+        let other =
+            scheduler::run_one_until(self.console, activity, &self.console.is_interrupted, &trial)?;
+        Ok(other.is_some_and(|other| self.have_same_end(run, &other)))
+    }
+
+    /// Runs the application several times. One at a time, it stops after a failure.
+    pub(super) fn run_with_clock(
         &self,
-        clocks: &[ClockKind],
+        clock: ClockKind,
+        times: usize,
     ) -> Result<Vec<Finished>, SearchError> {
         let monitor = self.monitor;
         let context = self.context;
@@ -180,25 +182,21 @@ impl Search<'_> {
             (context.workspace.is_interrupted)() || Instant::now() >= deadline.min(*lock(&too_late))
         };
         let trial = |index: usize, is_aborted: &dyn Fn() -> bool| {
-            let context = Context { clock: clocks[index], ..*context };
+            let context = Context { clock, seed: Seed::without_faults(index), ..*context };
             let run =
                 run_without_faults(&context, is_aborted, &|hint| *lock(&latest_hint) = Some(hint));
             monitor.accept(run.map_err(|fatal| search_error(&context, fatal))?)
         };
-        let work = Repetition::new(clocks.len(), &should_stop, &trial);
+        let work = Repetition::new(times, &should_stop, &trial);
         let mut runs = Vec::new();
         let printed = Mutex::new(Vec::new());
         let started_at = Instant::now();
         let mut keep = |run: Finished| {
-            let is_mixed = clocks.first() != clocks.last();
-            let has_failed = lacks_server(&run)
-                || (run.end != End::Settled && !(is_mixed && may_be_waiting(&run)));
-            if (self.jobs.min == 1 && has_failed) || (is_mixed && self.waits_long(&run)) {
+            if self.jobs.min == 1 && (lacks_server(&run) || run.end != End::Settled) {
                 work.cancel();
-            } else if self.jobs.min > 1 && run.end == End::Settled && !is_mixed {
+            } else if self.jobs.min > 1 && run.end == End::Settled && !clock.is_simulated() {
                 *lock(&too_late) = Instant::now() + started_at.elapsed().max(MAX_LAG);
             }
-            lock(&monitor.normal_runs).push(run.clone());
             runs.push(run);
         };
         let tick = || {
@@ -210,15 +208,17 @@ impl Search<'_> {
                 (self.console.line)(&self.hint_text(&hint));
             }
         };
-        scheduler::run(&work, self.jobs, &mut keep, &tick)?;
-        runs.sort_by_key(|run| run.history.clock.is_simulated());
+        let result = scheduler::run(&work, self.jobs, &mut keep, &tick);
+        runs.sort_by_key(|run| run.observations.clock.conditions.map(|it| it.seed));
+        lock(&monitor.normal_runs).extend(runs.iter().cloned());
+        result?;
         Ok(runs)
     }
 
     /// Returns whether a single run settles. With the simulated clock, a failure takes seconds.
     pub(super) fn probe(&self, results: &mut Results) -> Result<bool, SearchError> {
         lock(&self.monitor.normal_runs).clear();
-        let runs = self.run_with_clocks(&[self.context.clock])?;
+        let runs = self.run_with_clock(self.context.clock, 1)?;
         if self.finds_violation()? {
             return Ok(false);
         }
@@ -257,7 +257,7 @@ impl Search<'_> {
             && !runs.iter().any(lacks_server)
             && self.has_time()
             && self.differ(real, simulated)
-            && let [control] = &self.run_with_clocks(&[ClockKind::Real])?[..]
+            && let [control] = &self.run_with_clock(ClockKind::Real, 1)?[..]
             && !self.differ(real, control)
         {
             return Err(Fallback::Differs.into());
@@ -352,7 +352,9 @@ impl Search<'_> {
         let mut can_coexist = true;
         let files: Vec<PathBuf> =
             runs.iter().flat_map(|it| it.observations.files.clone()).collect();
-        if let ([one, other], 2..) = (&runs[..], self.jobs.min) {
+        if let ([one, other], 2..) = (&runs[..], self.jobs.min)
+            && one.history.clock == other.history.clock
+        {
             can_coexist = self.have_same_end(one, other);
             if runs.iter().any(|run| run.end == End::Settled)
                 && !runs.iter().any(lacks_server)
@@ -385,6 +387,13 @@ impl Search<'_> {
             Ok(mut baseline) => {
                 baseline.can_coexist = can_coexist;
                 baseline.fixed_port = fixed_port(self.context.test, &runs);
+                // In their private networks, both runs could have the port.
+                if let Some(port) = baseline.fixed_port.filter(|_| self.context.is_self_contained())
+                {
+                    let is_tolerant = self.tolerates_used_port(port, &runs[0])?;
+                    baseline.can_coexist &= is_tolerant;
+                    baseline.fixed_port.take_if(|_| is_tolerant);
+                }
                 if baseline.fixed_port.is_some() {
                     let step = instance_conflict(self.context.test, baseline.fixed_port);
                     (self.console.line)(&format!("note: the application has a fixed port; {step}"));

@@ -14,6 +14,7 @@ use crate::code::Threads;
 use crate::conclusion::{NoPass, Pass, Required, TestRecord, Undecided};
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::Diagnosis;
+use crate::digest::Digest;
 use crate::discovery::{TopicChoice, TopicsSeen};
 use crate::fault::Fault;
 use crate::report::Settings;
@@ -76,6 +77,9 @@ pub struct Reruns {
     pub without_result: usize,
     /// Those that reproduced it with the most frequent affected input.
     pub with_same_input: usize,
+    /// Whether two trials with the same seed had the same digest.
+    #[serde(default)]
+    pub is_exact: bool,
 }
 
 /// Everything that a test has found out.
@@ -89,6 +93,8 @@ pub struct Results {
     pub has_fixed_check: bool,
     /// The IDs of the trials in the coverage, in the order in which they were added.
     pub counted: Vec<usize>,
+    /// The digest of those trials.
+    pub digest: Option<Digest>,
     /// Why faults or topics were not tested.
     pub doubts: Vec<UndecidedReason>,
     /// A failure that any trial has shown, even one that was repeated or replaced.
@@ -118,6 +124,14 @@ pub struct Results {
 }
 
 impl Results {
+    pub(super) fn add_trial(&mut self, trial: &Finished) {
+        self.counted.push(trial.id);
+        match (&mut self.digest, trial.observations.clock.digest) {
+            (Some(all), Some(next)) => all.add(next.0),
+            (all, next) => *all = all.or(next),
+        }
+    }
+
     pub fn add_accepted(&mut self, suspects: &[Suspect]) {
         suspects.iter().for_each(|suspect| self.accepted.add(suspect));
     }

@@ -2,7 +2,10 @@
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc;
+use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
+
+use seedlog_scheduler::ForkBlocker;
 
 use super::Console;
 use super::error::SearchError;
@@ -37,7 +40,7 @@ impl Jobs {
 
     /// `given` is the option `jobs`.
     pub fn new(given: Option<usize>) -> Jobs {
-        let cores = std::thread::available_parallelism().map_or(2, usize::from).clamp(2, MAX_JOBS);
+        let cores = thread::available_parallelism().map_or(2, usize::from).clamp(2, MAX_JOBS);
         let max = (cores * MAX_PER_CORE).min(MAX_JOBS);
         let capacity = if given == Some(1) { 1 } else { usize::MAX };
         Jobs { min: given.unwrap_or(cores), max: given.unwrap_or(max), capacity }
@@ -52,6 +55,7 @@ impl Jobs {
 /// Some trials. Each runs on its own thread, and the other methods on the caller's.
 pub trait Work: Sync {
     type Task: Send;
+    type Output: Send;
 
     /// Returns a trial that can start now.
     fn next(&self) -> Option<Self::Task>;
@@ -61,7 +65,7 @@ pub trait Work: Sync {
         None
     }
 
-    fn run(&self, task: Self::Task) -> Result<Finished, SearchError>;
+    fn run(&self, task: Self::Task) -> Result<Self::Output, SearchError>;
 
     /// Returns whether the running trials are about to need more CPU time than they use now.
     fn is_ramping_up(&self) -> bool {
@@ -101,6 +105,7 @@ impl<'a> Repetition<'a> {
 
 impl Work for Repetition<'_> {
     type Task = usize;
+    type Output = Finished;
 
     fn next(&self) -> Option<usize> {
         let left =
@@ -157,22 +162,35 @@ impl Running {
     }
 }
 
-struct Ended {
-    result: Result<Finished, SearchError>,
+struct Ended<T> {
+    result: Result<T, SearchError>,
     is_background: bool,
+    thread: ThreadId,
+    /// The exit of a thread takes locks too.
+    _blocker: ForkBlocker,
 }
 
-fn run_task<W: Work>(work: &W, task: W::Task) -> Result<Finished, SearchError> {
+fn run_task<W: Work>(work: &W, task: W::Task) -> Result<W::Output, SearchError> {
     std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| work.run(task)))
         .unwrap_or_else(|_| Err(SearchError::Panicked))
 }
 
 /// Runs trials until none is running and none can start. Passes each to `done`, and calls `tick`
-/// several times a second.
+/// several times a second. All must have the same clock, because a trial on the simulated one
+/// starts only while no other thread of this process works.
 pub fn run<W: Work>(
     work: &W,
     jobs: Jobs,
-    done: &mut dyn FnMut(Finished),
+    done: &mut dyn FnMut(W::Output),
+    tick: &dyn Fn(),
+) -> Result<(), SearchError> {
+    ForkBlocker::acquire().cover(|| run_threads(work, jobs, done, tick))
+}
+
+fn run_threads<W: Work>(
+    work: &W,
+    jobs: Jobs,
+    done: &mut dyn FnMut(W::Output),
     tick: &dyn Fn(),
 ) -> Result<(), SearchError> {
     let (sender, finished) = mpsc::channel();
@@ -181,7 +199,8 @@ pub fn run<W: Work>(
     let mut sampled = Instant::now();
     let mut ticked = Instant::now();
     let mut sample = cpu_times();
-    std::thread::scope(|scope| {
+    thread::scope(|scope| {
+        let mut threads = Vec::new();
         loop {
             let mut target = jobs.min;
             if sampled.elapsed() >= PACE {
@@ -203,15 +222,28 @@ pub fn run<W: Work>(
                 }
                 let Some(task) = task else { break };
                 let sender = sender.clone();
-                scope.spawn(move || {
-                    sender.send(Ended { result: run_task(work, task), is_background }).is_ok()
-                });
+                let blocker = ForkBlocker::acquire();
+                threads.push(scope.spawn(move || {
+                    blocker.cover(|| {
+                        let result = run_task(work, task);
+                        let thread = thread::current().id();
+                        let _ = sender.send(Ended {
+                            result,
+                            is_background,
+                            thread,
+                            _blocker: ForkBlocker::acquire(),
+                        });
+                    })
+                }));
                 *running.count_mut(is_background) += 1;
             }
             if running.total() == 0 {
                 break;
             }
-            if let Ok(ended) = finished.recv_timeout(PACE) {
+            if let Ok(ended) = ForkBlocker::allow_forks(|| finished.recv_timeout(PACE)) {
+                for handle in threads.extract_if(.., |it| it.thread().id() == ended.thread) {
+                    let _ = handle.join();
+                }
                 *running.count_mut(ended.is_background) -= 1;
                 match ended.result {
                     Ok(trial) => done(trial),

@@ -9,10 +9,10 @@ use serde::Serialize;
 
 use super::error::SpecError;
 use super::stores::placeholders;
+use super::trial::RecordedTrial;
 use super::upgrade::{Upgrade, Words};
 use super::{ContainerOptions, Process, SearchOptions, SetupJob, Spec, Test, dotenv, is_url};
 use crate::claim::Kind;
-use crate::clock::Schedule;
 use crate::fault::Fault;
 use crate::secrets::{
     self, Found, Redact, Redacted, Scanner, Secret, Secrets, Syntax, VARIABLE_PREFIX, Variables,
@@ -316,7 +316,7 @@ impl Test {
     }
 
     /// Returns a scenario that repeats the test with these faults, for the current directory.
-    pub(crate) fn replay_file(&self, faults: &[Fault], schedule: Schedule) -> String {
+    pub(crate) fn replay_file(&self, faults: &[Fault], trial: Option<RecordedTrial>) -> String {
         // Replay files are shared, and each user consents to remote servers separately.
         let spec = Spec { fault: Some(faults.to_vec()), allow_remote: false, ..self.spec.clone() };
         let directory = &self.application_directory;
@@ -324,10 +324,10 @@ impl Test {
         options.skip.retain(|name| name == Kind::Stuck.key());
         // The file must also work with --kafka, and on a system without the simulated clock.
         options.clock = options.clock.filter(|clock| !clock.is_simulated());
-        options.schedule_seed = match schedule {
-            Schedule::Ordered { seed } => Some(seed),
-            Schedule::Overlapping => None,
-        };
+        if trial.is_some() {
+            options.start_time = self.start_time().as_secs().try_into().ok();
+        }
+        options.trial = trial;
         let table = ReplayTable { spec, options, directory, notes: String::new() };
         let lines: Vec<&str> =
             self.scenario.lines().filter(|line| !line.trim().is_empty()).collect();

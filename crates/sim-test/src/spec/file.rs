@@ -46,6 +46,9 @@ pub const OPTION_KEYS: &[&str] = &[
     "ignore-process",
     "clock",
     "schedule-seed",
+    "start-time",
+    "trial",
+    "exact",
     "reruns",
 ];
 

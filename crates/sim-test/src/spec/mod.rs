@@ -27,6 +27,7 @@ mod stores;
 #[cfg(test)]
 pub(crate) mod tests;
 mod topics;
+mod trial;
 mod upgrade;
 mod waivers;
 
@@ -63,6 +64,7 @@ pub use self::schema::test_file_schema;
 pub use self::skip::{LONG_FAULTS, SkippableNames, cause_hint, known_causes, skippable_names};
 pub use self::steps::{EntityStep, Sequence, StepAction};
 pub use self::stores::{StoreChoice, StoreOption};
+pub use self::trial::RecordedTrial;
 use crate::claim::{Claim, Kind};
 use crate::code::Sources;
 use crate::coverage::Extent;
@@ -521,6 +523,13 @@ impl Test {
         let options = SearchOptions { keep_going: false, reruns: None, ..self.options.clone() };
         let all = serde_json::json!([env!("CARGO_PKG_VERSION"), self.scenario, spec, options]);
         std::hash::BuildHasher::hash_one(&rustc_hash::FxBuildHasher, self.redact(&all.to_string()))
+    }
+
+    /// Returns the wall-clock time at which trials on the simulated clock start.
+    pub(crate) fn start_time(&self) -> Duration {
+        Duration::from_secs(
+            self.options.start_time.unwrap_or_else(trial::default_start_time).into(),
+        )
     }
 
     /// Returns whether no option says where the inputs go.

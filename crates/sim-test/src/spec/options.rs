@@ -176,7 +176,8 @@ pub struct Spec {
     /// run one at a time, with one instance.
     #[arg(long, help_heading = "Search")]
     pub port: Option<u16>,
-    /// The seed that chooses the pairs of faults [default: 1].
+    /// The seed of the search. It decides the order of threads, their random numbers, and the pairs
+    /// of faults [default: 1].
     #[arg(long, help_heading = "Search")]
     pub seed: Option<u32>,
     /// Override a key of the cluster's scenario, such as `cluster.brokers=5`.
@@ -337,10 +338,20 @@ pub struct SearchOptions {
     /// faults can last for minutes [default: simulated where it works].
     #[arg(long, help_heading = "Search")]
     pub clock: Option<ClockKind>,
-    /// The seed of the order in which a replay delivers inputs and responses.
+    /// The seed from which a replay derives those of its trials, instead of `seed`.
     #[arg(skip)]
     pub schedule_seed: Option<u64>,
-    /// The number of trials that confirm a failure, or that replay a file [default: 3].
+    /// When trials on the simulated clock start, in seconds since 1970.
+    #[arg(skip)]
+    pub start_time: Option<u32>,
+    #[arg(skip)]
+    pub(crate) trial: Option<super::trial::RecordedTrial>,
+    /// With --replay, run only the recorded trial, and say where it differs if it does.
+    #[arg(long, help_heading = "Search")]
+    #[serde(skip_serializing)]
+    pub exact: bool,
+    /// The number of seeds that confirm a failure, or that replay a file [default: 3, or 1 for a
+    /// failure that repeats exactly].
     #[arg(long, value_name = "N", help_heading = "Search")]
     #[serde(skip_serializing)]
     pub reruns: Option<NonZeroU8>,
@@ -399,6 +410,9 @@ impl SearchOptions {
             env_file,
             clock,
             schedule_seed,
+            start_time,
+            trial,
+            exact,
             reruns,
             one_of,
             step,
@@ -446,6 +460,9 @@ impl SearchOptions {
         self.reruns = self.reruns.or(reruns);
         self.clock = self.clock.or(clock);
         self.schedule_seed = self.schedule_seed.or(schedule_seed);
+        self.start_time = self.start_time.or(start_time);
+        self.trial = self.trial.take().or(trial);
+        self.exact |= exact;
         self.keep_going |= keep_going;
         self.skip.splice(..0, skip);
         self.ignore_topic.splice(..0, ignore_topic);

@@ -1,6 +1,6 @@
 use super::name::name_of;
 use super::{SearchOptions, Spec, StoreOption, Test};
-use crate::clock::{ClockKind, Schedule};
+use crate::clock::ClockKind;
 use crate::fault::Class;
 use crate::process::Workspace;
 
@@ -100,7 +100,7 @@ fn the_test_table_is_split_off_in_any_syntax() {
 fn search_options_are_read_but_not_replayed() {
     let test = read("# A.\n[test]\nkeep-going = true\nskip = 'pause'\n", spec()).unwrap();
     assert!(test.options.keep_going && test.options.skip == ["pause"]);
-    assert!(!test.replay_file(&[], Schedule::Overlapping).contains("pause"));
+    assert!(!test.replay_file(&[], None).contains("pause"));
     for line in ["keep-going = 1", "keep-gong = true", "count = 'a'"] {
         let error = read(&format!("# A.\n[test]\n{line}\n"), spec()).unwrap_err();
         assert!(error.contains("a.toml:3: "), "{error}");
@@ -127,7 +127,7 @@ fn secrets_stay_out_of_the_replay_file_and_the_printed_commands() {
     ];
     assert_eq!(test.commands(), expected);
     assert_eq!(test.redact("made-up-1, made-up-2"), "***, ***");
-    let file = test.replay_file(&[], Schedule::Overlapping);
+    let file = test.replay_file(&[], None);
     assert!(!file.contains("made-up") && file.matches("{env:SEEDLOG_SECRET_1}").count() == 2);
     assert!(file.contains("# Set the environment variable SEEDLOG_SECRET_2 to --token (reset)."));
     assert!(read(&file, Spec::default()).unwrap_err().contains("SEEDLOG_SECRET_1 is not set"));
@@ -143,8 +143,7 @@ fn the_claim_changed_is_read_in_any_syntax_and_replayed() {
         "claims = { stuck = 0, changed = 2 }",
     ] {
         let test = read(&format!("# A.\n{claims}\n"), spec()).unwrap();
-        let replayed =
-            read(&test.replay_file(&[], Schedule::Overlapping), Spec::default()).unwrap();
+        let replayed = read(&test.replay_file(&[], None), Spec::default()).unwrap();
         let found: Vec<String> = replayed.claims.iter().map(ToString::to_string).collect();
         assert_eq!(found, ["lost = 0", "changed = 2", "stuck = 0"]);
     }
@@ -158,7 +157,7 @@ fn secrets_in_variables_and_headers_stay_out_of_the_replay_file() {
         "token={token}".into(),
     ];
     let spec = Spec { header, env: vec!["DB_PASSWORD=made-up-2".into()], ..spec() };
-    let file = test_of(spec).unwrap().replay_file(&[], Schedule::Overlapping);
+    let file = test_of(spec).unwrap().replay_file(&[], None);
     assert!(!file.contains("made-up") && file.contains("token={token}"), "{file}");
 }
 
@@ -166,9 +165,7 @@ fn secrets_in_variables_and_headers_stay_out_of_the_replay_file() {
 fn the_password_of_a_database_is_not_shown_or_saved() {
     for url in ["postgres://app:made-up@localhost/shop", "postgres:///shop?password=made-up"] {
         let test = test_of(Spec { postgres: Some(url.into()), ..spec() }).unwrap();
-        let text = test.replay_file(&[], Schedule::Overlapping)
-            + &test.commands().concat()
-            + &test.redact(url);
+        let text = test.replay_file(&[], None) + &test.commands().concat() + &test.redact(url);
         assert!(text.contains("{env:SEEDLOG_SECRET_1}") && !text.contains("made-up"), "{text}");
     }
 }
@@ -183,10 +180,7 @@ fn waivers_are_checked_and_replayed() {
                 [[test.route]]\nrequest = 'GET /'";
     let test = with(keys).unwrap();
     assert_eq!(test.options.ignore_call, ["payments POST /a,b", "PostgreSQL CALL refresh"]);
-    assert_eq!(
-        read(&test.replay_file(&[], Schedule::Overlapping), Spec::default()).unwrap().options,
-        test.options
-    );
+    assert_eq!(read(&test.replay_file(&[], None), Spec::default()).unwrap().options, test.options);
     for (keys, expected) in [
         ("ignore-call = 'paymnts GET /'", "payments"),
         ("ignore-call = ' '", "name a dependency"),
@@ -205,7 +199,7 @@ fn consent_to_remote_servers_is_shown_but_not_saved() {
     let test = read(text, spec()).unwrap();
     let postgres = "postgres: postgres://app:***@db/shop, and its foreign servers";
     assert_eq!(test.servers(), [postgres, "redis: 127.0.0.1:1"]);
-    assert!(!test.replay_file(&[], Schedule::Overlapping).contains("allow-remote"));
+    assert!(!test.replay_file(&[], None).contains("allow-remote"));
     assert_eq!(test.rerun_options(), " --allow-remote");
 }
 
@@ -236,20 +230,22 @@ fn a_replay_file_keeps_placeholders_and_has_no_copy_of_a_secret() {
         ..spec()
     };
     let test = test_of(spec).unwrap();
-    let file = test.replay_file(&[], Schedule::Overlapping);
+    let file = test.replay_file(&[], None);
     assert!(!format!("{file}{test:?}").contains("made-up"), "{file}");
     assert!(file.contains(&value.replace("made-up-1", "{env:SEEDLOG_SECRET_1}")), "{file}");
     assert!(file.contains("AUTH={login}/token"), "{file}");
 }
 
 #[test]
-fn a_replay_file_keeps_the_schedule_and_does_not_require_the_simulated_clock() {
+fn a_replay_file_keeps_its_trial_and_does_not_require_the_simulated_clock() {
+    let trial: RecordedTrial = toml::from_str("seed = 7\ndigest = '0f'\nfault = []").unwrap();
     for (clock, expected) in [("simulated", None), ("real", Some(ClockKind::Real))] {
         let text = format!("# A.\n[test]\nclock = '{clock}'\nskip = ['pause', 'stuck']\n");
-        let file = read(&text, spec()).unwrap().replay_file(&[], Schedule::Ordered { seed: 7 });
+        let file = read(&text, spec()).unwrap().replay_file(&[], Some(trial.clone()));
         let replayed = read(&file, Spec::default()).unwrap();
         assert_eq!(replayed.options.clock, expected);
-        assert_eq!(replayed.options.schedule_seed, Some(7));
+        assert_eq!(replayed.options.trial.as_ref(), Some(&trial));
+        assert!(replayed.options.start_time.is_some());
         assert_eq!(replayed.options.skip, ["stuck"]);
         assert_eq!(replayed.claims.len(), 1);
     }
@@ -282,7 +278,7 @@ fn a_replay_file_keeps_the_stores_and_the_failure_responses() {
     let text = "[test]\nmysql = 'a.sql'\nmongodb = false\nredis = true\nhttp = 'api'\n\
                 http-failure = 'POST /a={\"ok\":false}'\nenv = 'PASSWORD={mysql-port}'";
     let test = read(text, spec()).unwrap();
-    let file = test.replay_file(&[], Schedule::Overlapping);
+    let file = test.replay_file(&[], None);
     let replay = read(&file, Spec::default()).unwrap();
     assert_eq!(replay.options, test.options);
     assert_eq!(Vec::from_iter(replay.products().map(|product| product.name)), ["MySQL", "Redis"]);
@@ -316,11 +312,11 @@ fn a_replay_file_keeps_the_network_and_an_empty_database_but_no_password() {
     let text = "[test]\nisolate = true\npostgres = true\n\
                 hosts = { DB = 'postgres', '[::1]:25' = 'ignore' }\n";
     let test = read(text, spec()).unwrap();
-    let replay = read(&test.replay_file(&[], Schedule::Overlapping), Spec::default()).unwrap();
+    let replay = read(&test.replay_file(&[], None), Spec::default()).unwrap();
     assert!(replay.options.isolate && replay.stores()[0].source.is_none());
     assert_eq!(Vec::from_iter(replay.hosts.iter().map(|host| &host.name)), ["::1", "db"]);
     let test = read("[test]\nscram-password = 'made up-1'", spec()).unwrap();
-    let file = test.replay_file(&[], Schedule::Overlapping);
+    let file = test.replay_file(&[], None);
     assert!(file.contains("scram-password = \"{env:SEEDLOG_SECRET_1}\""), "{file}");
 }
 
@@ -347,8 +343,8 @@ fn an_upgrade_belongs_to_one_process_and_stays_in_a_replay_file() {
     let test = with("", "upgrade = 'v2 --password=hunter22'").unwrap();
     assert!(test.upgrade_of("a").is_some() && test.upgrade_of("b").is_none());
     assert!(test.commands().iter().any(|line| line.starts_with("upgrade: v2")));
-    assert!(!test.replay_file(&[], Schedule::Overlapping).contains("hunter22"));
-    let replay = with("", "upgrade = 'v2'").unwrap().replay_file(&[], Schedule::Overlapping);
+    assert!(!test.replay_file(&[], None).contains("hunter22"));
+    let replay = with("", "upgrade = 'v2'").unwrap().replay_file(&[], None);
     assert_eq!(read(&replay, Spec::default()).unwrap().upgrade_of("a").unwrap(), ["v2"]);
     assert!(with("upgrade = 'v2'", "").unwrap_err().contains("[[test.process]]"));
     assert!(with("", "upgrade = ' '").unwrap_err().contains("the command is empty"));
@@ -360,7 +356,7 @@ fn a_replay_file_keeps_the_images_of_processes_and_jobs() {
         [[test.setup]]\nname = 'migrate'\nimage = 'tool'\nentrypoint = 'up --password=Zq81hunter'\n\
         [[test.process]]\nname = 'web'\n\
         [[test.process]]\nname = 'mail'\nimage = './mail.tar'\nuser = '7'\n";
-    let saved = read(text, Spec::default()).unwrap().replay_file(&[], Schedule::Overlapping);
+    let saved = read(text, Spec::default()).unwrap().replay_file(&[], None);
     assert!(!saved.contains("Zq81hunter"), "{saved}");
     let test = read(&saved.replace("{env:SEEDLOG_SECRET_1}", "test"), Spec::default()).unwrap();
     let containers = test.containers();
@@ -391,7 +387,7 @@ fn each_process_can_have_a_grace_period_without_an_image() {
     let text = "[test]\ngrace-period = '5s'\n[[test.process]]\nname = 'a'\ncommand = 'a'\n\
                 [[test.process]]\nname = 'b'\ncommand = 'b'\ngrace-period = '1m30s'";
     let test = read(text, Spec::default()).unwrap();
-    let saved = test.replay_file(&[], Schedule::Overlapping);
+    let saved = test.replay_file(&[], None);
     for test in [test, read(&saved, Spec::default()).unwrap()] {
         assert_eq!(["a", "b"].map(|name| test.grace_period(name).unwrap().as_secs()), [5, 90]);
         assert!(!test.options.isolate && test.containers().is_empty());

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use seedlog_stores::StoreError;
+use seedlog_stores::{StoreError, StoreErrorKind};
 
 use crate::cluster::ClusterError;
 use crate::dependency::{DependencyError, Unsafe};
@@ -104,4 +104,43 @@ pub enum Fatal {
     Input(#[from] InputError),
     #[error(transparent)]
     Command(#[from] ProcessError),
+    #[error("a trial could not run on the simulated clock: {0}; pass --clock real")]
+    Scheduler(#[from] seedlog_scheduler::Error),
+    #[error(transparent)]
+    Forwarded(#[from] Forwarded),
+}
+
+/// An error from the process of a trial.
+#[derive(Debug, thiserror::Error, serde::Deserialize, serde::Serialize)]
+#[error("{message}")]
+pub struct Forwarded {
+    message: String,
+    is_harmful: bool,
+    may_be_due_to_clock: bool,
+}
+
+impl Fatal {
+    /// Returns whether the user's own systems may have been changed.
+    pub const fn is_harmful(&self) -> bool {
+        matches!(
+            self,
+            Fatal::Bypass(_)
+                | Fatal::Unsafe(_)
+                | Fatal::Forwarded(Forwarded { is_harmful: true, .. })
+        )
+    }
+
+    pub fn may_be_due_to_clock(&self) -> bool {
+        matches!(self, Fatal::Store(error) if error.kind() == StoreErrorKind::Start)
+            || matches!(self, Fatal::Clock(_) | Fatal::Dependency(_) | Fatal::Scheduler(_))
+            || matches!(self, Fatal::Forwarded(error) if error.may_be_due_to_clock)
+    }
+
+    pub fn forward(self) -> Forwarded {
+        Forwarded {
+            message: self.to_string(),
+            is_harmful: self.is_harmful(),
+            may_be_due_to_clock: self.may_be_due_to_clock(),
+        }
+    }
 }

@@ -1,11 +1,23 @@
 //! Runs one trial to its end, for the search.
 
-use super::driver::{Caller, Context, drive};
+use std::cell::{Cell, RefCell};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tracing::info_span;
+
+use super::context::{Caller, Context};
+use super::driver::{self, with_tls_restart};
 use super::error::Fatal;
+use super::fork::Fork;
 use super::machine::{Hint, Purpose, WrongServer};
 use super::record::{Finished, Job, State};
 use crate::baseline::Baseline;
-use crate::history::Trace;
+use crate::dependency::{check_original, postgres_server};
+use crate::history::{ObservationLog, Trace};
+
+/// The time in which the listeners of a cluster close.
+const CLOSE_TIME: Duration = Duration::from_millis(50);
 
 /// Gives a trial its cases.
 pub trait Schedule {
@@ -23,6 +35,89 @@ pub trait Schedule {
     fn is_rerun(&self) -> bool;
 }
 
+fn history_of(log: &Finished<ObservationLog>, purpose: &Purpose<'_>) -> Finished {
+    let lineage = match purpose {
+        Purpose::Faults { baseline, .. } => Some(baseline.history.lineage().for_trial()),
+        Purpose::Discovery | Purpose::Normal { .. } => None,
+    };
+    let history = log.history.history(lineage.unwrap_or_default());
+    log.with_history(history.expect("the trial has applied the same observations"))
+}
+
+/// Returns `None` if the trial has to start again.
+fn attempt(
+    context: &Context<'_>,
+    purpose: &Purpose<'_>,
+    caller: &Caller<'_>,
+) -> Result<Option<Finished>, Fatal> {
+    let Context { test, shared, .. } = *context;
+    let number = shared.started.fetch_add(1, Ordering::Relaxed);
+    let _span = info_span!("trial", number).entered();
+    // The length of a path can change what an application does.
+    let root = &context.workspace.directory.join(format!("trial-{number:05}"));
+    let mut log = None;
+    let result = if context.clock.is_simulated() {
+        Fork { context, purpose, caller, root, number }.run().map(|trial| {
+            let finished = history_of(trial.as_ref()?, purpose);
+            log = trial.map(|trial| trial.history);
+            Some(finished)
+        })
+    } else {
+        driver::drive(context, purpose.clone(), caller, root)
+    };
+    let _ = seedlog_image::remove(root);
+    // The next trial needs the same ports.
+    if test.spec.port.is_some() {
+        std::thread::sleep(CLOSE_TIME);
+    }
+    // Harm to the user's systems comes before any failure that may follow from it.
+    if let Some(server) = postgres_server(context.stores) {
+        check_original(server, &context.inputs.finder)?;
+    }
+    let Some(mut finished) = result? else { return Ok(None) };
+    finished.id = shared.finished.fetch_add(1, Ordering::Relaxed);
+    if let Some(recorder) = &test.recorder
+        && let Some(log) = log.or_else(|| finished.history.take_log())
+    {
+        recorder.add_trial(finished.with_history(log), &test.secrets);
+    }
+    Ok(Some(Finished { recording: context.recording(root), ..finished }))
+}
+
+/// Runs a trial to its end. If it has to start again, it gets the same jobs.
+fn drive(
+    context: &Context<'_>,
+    purpose: Purpose<'_>,
+    caller: &Caller<'_>,
+) -> Result<Finished, Fatal> {
+    let jobs = RefCell::new(Vec::new());
+    let position = Cell::new(0);
+    let next_job = &|state| {
+        let index = position.replace(position.get() + 1);
+        let mut jobs = jobs.borrow_mut();
+        if index == jobs.len() {
+            jobs.push((caller.next_job)(state));
+        }
+        jobs[index].clone()
+    };
+    with_tls_restart(context.test, || {
+        let mut has_deadlocked = false;
+        loop {
+            position.set(0);
+            match attempt(context, &purpose, &Caller { next_job, ..*caller }).transpose() {
+                // A thread of the program that embeds the test may have held a lock at the fork.
+                Some(Err(Fatal::Scheduler(seedlog_scheduler::Error::Deadlock)))
+                    if !has_deadlocked =>
+                {
+                    has_deadlocked = true
+                }
+                Some(result) => return result,
+                None => {}
+            }
+        }
+    })
+}
+
 /// Runs a trial until the schedule has no further case for it, or a claim is violated.
 ///
 /// # Errors
@@ -34,9 +129,9 @@ pub fn run_with_faults(
     schedule: &dyn Schedule,
 ) -> Result<Finished, Fatal> {
     let caller = Caller {
-        is_aborted: &|trial| match trial.job() {
+        is_aborted: &|trial| match trial.job {
             // The end of the budget must not hide a failure.
-            Some(job) if trial.suspects_failure() => schedule.is_cancelled(job),
+            Some(job) if trial.suspects_failure => schedule.is_cancelled(job),
             Some(job) => schedule.is_aborted(job),
             None => false,
         },

@@ -32,9 +32,8 @@ impl Search<'_> {
             let mut test = self.context.test.clone();
             test.ruled_out = Some(cause);
             let activity = format!("testing for the cause {}", cause.id());
-            let trials = self.with_test(&test, trial, |search| {
-                search.repeat(baseline, faults, times, &activity)
-            })?;
+            let trials = self
+                .with_test(&test, |search| search.repeat(baseline, faults, 0..times, &activity))?;
             if trials.len() == times && trials.iter().all(passes) {
                 diagnosis.narrow_to(cause, trial);
                 break;

@@ -21,7 +21,7 @@ use crate::pace::Pace;
 use crate::search::scheduler::run_one_until;
 use crate::search::shrink::has_workload;
 use crate::search::{Search, SearchError, Undecided};
-use crate::trial::{End, Finished, Job, run_with_faults};
+use crate::trial::{Context, End, Finished, Job, Seed, run_with_faults};
 use crate::undecided::ReasonId;
 use crate::verdict::{Violation, judge};
 
@@ -231,12 +231,14 @@ impl Search<'_> {
         activity: &str,
         deadline: Instant,
     ) -> Result<Option<Finished>, SearchError> {
-        let context = self.context;
+        // Instances and copies compete more with long delays.
+        let seed = Seed(self.conditions(1).seed);
+        let context = &Context { seed, ..*self.context };
         let monitor = self.monitor;
         let run = |_, is_aborted: &dyn Fn() -> bool| {
             let mut rounds = rounds.clone();
             let first = rounds.pop_front().expect("there is a round");
-            let rest = Rerun { is_aborted, rounds: Mutex::new(rounds) };
+            let rest = Rerun { is_aborted, rounds: Mutex::new(rounds), waits_longer: true };
             monitor.accept(run_with_faults(context, baseline, first, &rest)?)
         };
         let should_stop = || (context.workspace.is_interrupted)() || Instant::now() >= deadline;

@@ -1,9 +1,11 @@
 //! Confirms a failure under the load that showed it, and then reduces that load.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use super::{Attempt, CONFIRMING, REDUCING, Suspect};
 use crate::baseline::Baseline;
+use crate::coverage::Extent;
 use crate::diagnosis::Cause;
 use crate::fault::{Class, Fault};
 use crate::pace::Pace;
@@ -14,6 +16,7 @@ use crate::search::{Search, SearchError};
 const TRIALS: u32 = 8;
 const MIN_TIME: Duration = Duration::from_secs(30);
 const MAX_TIME: Duration = Duration::from_secs(90);
+const MAX_TRIALS: u32 = 30;
 
 /// Returns whether some faults change the inputs.
 pub fn changes_inputs(faults: &[Fault]) -> bool {
@@ -34,8 +37,14 @@ impl Search<'_> {
         suspect: &Suspect,
         time: Duration,
     ) -> Result<Vec<Vec<Fault>>, SearchError> {
-        let search = self.limited_to(Some(time));
+        // Without a time budget, the result must not depend on the speed of the machine.
+        let is_timed = self.context.test.extent == Extent::Unlimited || !self.confirms_exactly();
+        let search = self.limited_to(is_timed.then_some(time));
+        let trials = Cell::new(0);
         let fails = |candidate: &[Fault]| {
+            if trials.replace(trials.get() + 1) >= MAX_TRIALS {
+                return Ok(false);
+            }
             let once = search.attempt_once(baseline, candidate, suspect, REDUCING)?;
             // Less load is not worth the evidence for a cause.
             let needs_cause = suspect.diagnosis.cause != Cause::Unknown

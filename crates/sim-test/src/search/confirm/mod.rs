@@ -2,6 +2,7 @@
 
 mod container;
 mod control;
+mod exact;
 mod first;
 mod load;
 mod race;
@@ -9,6 +10,7 @@ mod replay;
 mod threads;
 
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
 use std::sync::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -25,7 +27,7 @@ use super::shrink::{has_workload, shortened};
 use super::{Fallback, Finding, Reruns, Search, SearchError, lock};
 use crate::baseline::Baseline;
 use crate::claim::Kind;
-use crate::clock::{ClockKind, Schedule};
+use crate::clock::{ClockKind, Conditions};
 use crate::code::Threads;
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Cause, Diagnosis};
@@ -34,7 +36,7 @@ use crate::pace::Pace;
 use crate::plan::{Case, Position, states_at_kill};
 use crate::report::describe_rounds;
 use crate::spec::Test;
-use crate::trial::{self, Context, End, Finished, Job, State, run_with_faults};
+use crate::trial::{self, Context, End, Finished, Job, Seed, State, run_with_faults};
 use crate::undecided::{ReasonId, UndecidedReason};
 use crate::verdict::{Violation, judge};
 
@@ -104,6 +106,7 @@ fn has_result(trial: &Finished, faults: &[Fault]) -> bool {
 struct Rerun<'a> {
     is_aborted: &'a dyn Fn() -> bool,
     rounds: Mutex<VecDeque<Job>>,
+    waits_longer: bool,
 }
 
 impl trial::Schedule for Rerun<'_> {
@@ -116,8 +119,15 @@ impl trial::Schedule for Rerun<'_> {
     }
 
     fn is_rerun(&self) -> bool {
-        true
+        self.waits_longer
     }
+}
+
+/// A trial to run.
+#[derive(Clone, Copy)]
+struct Planned<'a> {
+    faults: &'a [Fault],
+    conditions: Conditions,
 }
 
 /// The reruns of some faults.
@@ -138,9 +148,10 @@ impl Attempt {
         self.is_reliable() && self.failures.iter().all(|failure| failure.diagnosis.cause == cause)
     }
 
-    /// Returns the attempt with more failures, or else this one.
+    /// Returns the more reliable attempt, or else this one.
     fn or_better(self, other: Attempt) -> Attempt {
-        if other.reruns.reproduced > self.reruns.reproduced { other } else { self }
+        let rank = |attempt: &Attempt| (attempt.is_reliable(), attempt.reruns.reproduced);
+        if rank(&other) > rank(&self) { other } else { self }
     }
 }
 
@@ -149,8 +160,11 @@ impl Search<'_> {
         self.context.test.options.reruns.map_or(RERUNS, |count| count.get().into())
     }
 
-    fn with_schedule<T>(&self, schedule: Schedule, run: impl FnOnce(&Search<'_>) -> T) -> T {
-        run(&Search { context: &Context { schedule, ..*self.context }, ..*self })
+    /// Returns the conditions of the rerun with some index.
+    fn conditions(&self, index: usize) -> Conditions {
+        let test = self.context.test;
+        let seed = Seed::of_rerun(test.options.schedule_seed.unwrap_or(self.scope().seed), index);
+        Conditions { seed: seed.0, is_rerun: true, repeats_loss: test.repeats_loss }
     }
 
     /// Returns a search whose reruns end after some time at the latest.
@@ -183,41 +197,41 @@ impl Search<'_> {
         self.judge(baseline, trial).suspects
     }
 
-    /// Runs some work with a changed test, and with the schedule of a trial.
-    fn with_test<T>(
-        &self,
-        test: &Test,
-        trial: &Finished,
-        work: impl FnOnce(&Search<'_>) -> T,
-    ) -> T {
-        let schedule = trial.history.schedule;
-        work(&Search { context: &Context { test, schedule, ..*self.context }, ..*self })
+    fn with_test<T>(&self, test: &Test, work: impl FnOnce(&Search<'_>) -> T) -> T {
+        work(&Search { context: &Context { test, ..*self.context }, ..*self })
     }
 
+    /// Runs the reruns with some indexes, each of which has its own seed.
     fn repeat(
         &self,
         baseline: &Baseline,
         faults: &[Fault],
-        times: usize,
+        indexes: Range<usize>,
         activity: &str,
     ) -> Result<Vec<Finished>, SearchError> {
-        self.run_each(baseline, &vec![faults; times], activity)
+        let planned = indexes.map(|index| Planned { faults, conditions: self.conditions(index) });
+        self.run_each(baseline, &Vec::from_iter(planned), activity)
     }
 
-    /// Runs a trial for each list of faults. Its rounds have the index of that list as their ID.
+    /// Returns the trials in order. The rounds of each have its index as their ID.
     fn run_each(
         &self,
         baseline: &Baseline,
-        lists: &[&[Fault]],
+        planned: &[Planned<'_>],
         activity: &str,
     ) -> Result<Vec<Finished>, SearchError> {
         let context = self.context;
-        let times = lists.len();
+        let times = planned.len();
         let monitor = self.monitor;
         let rerun = |index: usize, is_aborted: &dyn Fn() -> bool| {
-            let mut rounds = rounds_of(lists[index], index);
+            let Planned { faults, conditions } = planned[index];
+            let mut test = context.test.clone();
+            test.repeats_loss = conditions.repeats_loss;
+            let context = &Context { test: &test, seed: Seed(conditions.seed), ..*context };
+            let mut rounds = rounds_of(faults, index);
             let first = rounds.pop_front().expect("there is a round");
-            let rest = Rerun { is_aborted, rounds: rounds.into() };
+            let rest =
+                Rerun { is_aborted, rounds: rounds.into(), waits_longer: conditions.is_rerun };
             monitor.accept(run_with_faults(context, baseline, first, &rest)?)
         };
         let deadline = self.rerun_deadline;
@@ -244,6 +258,7 @@ impl Search<'_> {
         };
         scheduler::run(&work, jobs, &mut keep, &show_progress)?;
         trials.retain(|trial| !matches!(trial.end, End::Aborted(_)));
+        trials.sort_by_key(|trial| trial.rounds.first().map(|round| round.job.id));
         Ok(trials)
     }
 
@@ -271,8 +286,7 @@ impl Search<'_> {
         Attempt { faults: faults.to_vec(), reruns, failures }
     }
 
-    /// Reruns some faults with an ordered schedule. If they do not fail every time, the failure may
-    /// need a race, so they are also rerun with overlapping events.
+    /// Reruns some faults with several seeds. One is enough if its trial fails and repeats exactly.
     fn attempt(
         &self,
         baseline: &Baseline,
@@ -280,25 +294,18 @@ impl Search<'_> {
         suspect: &Suspect,
         activity: &str,
     ) -> Result<Attempt, SearchError> {
-        let rerun = |search: &Search<'_>| {
-            let trials = search.repeat(baseline, faults, self.reruns(), activity)?;
-            Ok(self.evaluate_for(baseline, faults, &trials, suspect))
-        };
-        if !self.context.clock.is_simulated() {
-            return rerun(self);
+        let is_same = |trial: &Finished| trial.planned_faults() == faults;
+        let mut trials = Vec::from_iter(lock(&self.monitor.last_rerun).take().filter(is_same));
+        if self.confirms_exactly() && trials.is_empty() {
+            trials = self.repeat(baseline, faults, 0..1, activity)?;
         }
-        let seed = match suspect.example.trial.history.schedule {
-            Schedule::Ordered { seed } => seed,
-            Schedule::Overlapping => self.scope().seed,
-        };
-        let ordered = self.with_schedule(Schedule::Ordered { seed }, rerun)?;
-        if ordered.is_reliable() {
-            return Ok(ordered);
-        }
-        Ok(ordered.or_better(rerun(self)?))
+        let violation = suspect.diagnosis.violation;
+        let attempt = self.complete_attempt(baseline, faults, trials, violation, activity)?;
+        self.note_attempt(baseline, suspect, &attempt);
+        Ok(attempt)
     }
 
-    /// Runs one trial, with the schedule in which the failure was seen.
+    /// Runs the first rerun.
     fn attempt_once(
         &self,
         baseline: &Baseline,
@@ -306,23 +313,11 @@ impl Search<'_> {
         suspect: &Suspect,
         activity: &str,
     ) -> Result<Attempt, SearchError> {
-        let trials = self.with_schedule(suspect.example.trial.history.schedule, |search| {
-            search.repeat(baseline, faults, 1, activity)
-        })?;
-        Ok(self.evaluate_for(baseline, faults, &trials, suspect))
-    }
-
-    /// Evaluates the reruns of a suspect, and announces its first reproduction.
-    fn evaluate_for(
-        &self,
-        baseline: &Baseline,
-        faults: &[Fault],
-        trials: &[Finished],
-        suspect: &Suspect,
-    ) -> Attempt {
-        let attempt = self.evaluate(baseline, faults, trials, suspect.diagnosis.violation);
+        let mut trials = self.repeat(baseline, faults, 0..1, activity)?;
+        let attempt = self.evaluate(baseline, faults, &trials, suspect.diagnosis.violation);
         self.note_attempt(baseline, suspect, &attempt);
-        attempt
+        *lock(&self.monitor.last_rerun) = trials.pop().filter(|_| self.confirms_exactly());
+        Ok(attempt)
     }
 
     /// Returns the reruns of the first simpler faults that show the same violation.
@@ -387,6 +382,7 @@ impl Search<'_> {
         has_passed: &dyn Fn(&[Fault]) -> bool,
     ) -> Result<Finding, SearchError> {
         self.monitor.first_reproduction.take();
+        lock(&self.monitor.last_rerun).take();
         let Example { trial, round } = &suspect.example;
         let last = trial.rounds.len().saturating_sub(1);
         let mut candidates = vec![*round..=*round, round.saturating_sub(1)..=last, 0..=last];
@@ -404,6 +400,10 @@ impl Search<'_> {
             }
         }
         let mut best = best.expect("there is a candidate");
+        if best.failures.is_empty() {
+            best = self.attempt_same_trial(baseline, &suspect, best)?;
+        }
+        best = self.without_faults(baseline, best)?;
         if !best.is_reliable()
             && suspect.diagnosis.violation == Violation::Claim(Kind::Lost)
             && let Some(faults) = with_overdue_commit(baseline, &best.faults)
@@ -476,8 +476,12 @@ impl Search<'_> {
         let search = Search { context, ..*self };
         let search = search.limited_to(time_limit(ClockKind::Real, &finding.faults));
         for rerun in 0..RERUNS {
-            let trials =
-                search.repeat(baseline, &finding.faults, 1, "confirming with the real clock")?;
+            let trials = search.repeat(
+                baseline,
+                &finding.faults,
+                rerun..rerun + 1,
+                "confirming with the real clock",
+            )?;
             let attempt =
                 self.evaluate(baseline, &finding.faults, &trials, finding.diagnosis.violation);
             if attempt.reruns.reproduced > 0 || (self.console.is_interrupted)() {

@@ -2,9 +2,8 @@
 
 use seedlog_sim_run::delivery::counted;
 
-use super::{CONFIRMING, Doubtful, finding, has_result};
+use super::{CONFIRMING, Doubtful, Planned, finding, has_result};
 use crate::baseline::Baseline;
-use crate::clock::Schedule;
 use crate::coverage::{Coverage, Example};
 use crate::extra_success::ExtraSuccess;
 use crate::fault::{Fault, describe_all};
@@ -70,27 +69,24 @@ impl Search<'_> {
         faults: &[Fault],
         results: &mut Results,
     ) -> Result<(), SearchError> {
-        let schedule = match self.context.test.options.schedule_seed {
-            Some(seed) if self.context.clock.is_simulated() => Schedule::Ordered { seed },
-            Some(_) | None => Schedule::Overlapping,
-        };
-        let mut all = self.with_schedule(schedule, |search| search.run_given(baseline, faults))?;
-        if all
-            .iter()
-            .all(|series| series.decided().is_some() && self.violation(baseline, series).is_none())
-        {
-            let mut lists = self.nearby(baseline, &all);
-            // An ordered schedule may hide a race that a fix has left.
-            if schedule != Schedule::Overlapping {
-                lists.splice(..0, all.iter().map(|series| series.faults.clone()));
-            }
-            all.extend(self.run_nearby(baseline, &lists)?);
+        let recorded = self.run_recorded(baseline, faults)?;
+        let is_recorded_trial =
+            recorded.as_ref().is_some_and(|trial| self.compare_with_record(trial));
+        let mut all = Vec::from_iter(
+            recorded.map(|trial| Series { faults: faults.to_vec(), trials: vec![trial] }),
+        );
+        let has_failed = all.iter().any(|series| self.violation(baseline, series).is_some());
+        if !has_failed && !self.context.test.options.exact {
+            // A changed application need not send the requests of that trial.
+            all.retain(|series| !self.is_in_vain(baseline, series));
+            all.iter_mut().for_each(|series| series.faults = series.trials[0].planned_faults());
+            all.splice(..0, self.run_other_seeds(baseline, faults)?);
         }
-        for series in &mut all {
-            if let Some(violation) = self.violation(baseline, series) {
-                self.complete(baseline, series, CONFIRMING)?;
-                let attempt = self.evaluate(baseline, &series.faults, &series.trials, violation);
-                results.findings.push(finding(attempt, self.started.elapsed()));
+        for series in &all {
+            if let Some(finding) =
+                self.finding_in(baseline, series, has_failed && is_recorded_trial)?
+            {
+                results.findings.push(finding);
                 break;
             }
         }
@@ -111,8 +107,55 @@ impl Search<'_> {
             results.sample = Some(last_round(trial));
         }
         results.undecided.extend(all.iter().find_map(Series::undecided));
-
+        if self.context.test.options.exact && !is_recorded_trial {
+            let reason = "the trial differs from the recorded one, and has no failure; to check a fix, \
+                          replay without --exact";
+            results.undecided.insert(0, Undecided::new(ReasonId::TrialDiffers.with(reason)));
+        }
         Ok(())
+    }
+
+    /// Adds the reruns that a failure in a series still needs.
+    fn finding_in(
+        &self,
+        baseline: &Baseline,
+        series: &Series,
+        is_recorded_trial: bool,
+    ) -> Result<Option<Finding>, SearchError> {
+        let Some(violation) = self.violation(baseline, series) else { return Ok(None) };
+        let Series { faults, trials } = series;
+        let options = &self.context.test.options;
+        let mut attempt = if options.exact
+            || (is_recorded_trial && options.reruns.is_none())
+            || trials.len() >= self.reruns()
+        {
+            self.evaluate(baseline, faults, trials, violation)
+        } else {
+            self.complete_attempt(baseline, faults, trials.clone(), violation, CONFIRMING)?
+        };
+        attempt.reruns.is_exact |= is_recorded_trial;
+        Ok(Some(finding(attempt, self.started.elapsed())))
+    }
+
+    /// Runs the faults of the file with other seeds, and at nearby moments if they do no harm.
+    fn run_other_seeds(
+        &self,
+        baseline: &Baseline,
+        faults: &[Fault],
+    ) -> Result<Vec<Series>, SearchError> {
+        let mut all = self.run_given(baseline, faults)?;
+        if all
+            .iter()
+            .all(|series| series.decided().is_some() && self.violation(baseline, series).is_none())
+        {
+            let mut lists = self.nearby(baseline, &all);
+            // The first rerun has no long delays, so it may hide a race that a fix has left.
+            if self.reruns() == 1 && self.context.clock.is_simulated() {
+                lists.splice(..0, all.iter().map(|series| series.faults.clone()));
+            }
+            all.extend(self.run_nearby(baseline, &lists)?);
+        }
+        Ok(all)
     }
 
     /// Runs the faults of the file, at the requests that the application sends today.
@@ -133,7 +176,8 @@ impl Search<'_> {
                 && self.is_in_vain(baseline, series)
             {
                 series.faults.iter_mut().for_each(|fault| fault.state = None);
-                series.trials = self.repeat(baseline, &series.faults, self.reruns(), REPLAYING)?;
+                series.trials =
+                    self.repeat(baseline, &series.faults, 0..self.reruns(), REPLAYING)?;
             }
         }
         Ok(all)
@@ -150,7 +194,7 @@ impl Search<'_> {
             return Ok(vec![Series { faults, trials: Vec::new() }]);
         }
         // The application may make the call only while it starts, or after another fault.
-        let trials = self.repeat(baseline, &faults, 1, REPLAYING)?;
+        let trials = self.repeat(baseline, &faults, 0..1, REPLAYING)?;
         let given = Series { faults, trials };
         if !self.is_in_vain(baseline, &given) {
             return Ok(vec![given]);
@@ -194,9 +238,12 @@ impl Search<'_> {
         baseline: &Baseline,
         lists: &[Vec<Fault>],
     ) -> Result<Vec<Series>, SearchError> {
-        let lists: Vec<&[Fault]> = lists.iter().map(Vec::as_slice).collect();
-        let mut trials = self.run_each(baseline, &lists, "trying nearby moments")?;
-        trials.sort_by_key(|trial| trial.rounds[0].job.id);
+        // Each has long delays, and a seed of its own.
+        let planned = (0..).zip(lists).map(|(index, faults)| Planned {
+            faults,
+            conditions: self.conditions(2 * (self.reruns() + index) + 1),
+        });
+        let trials = self.run_each(baseline, &Vec::from_iter(planned), "trying nearby moments")?;
         let mut all = Vec::new();
         for trial in trials {
             let mut series =
@@ -220,8 +267,8 @@ impl Search<'_> {
         series: &mut Series,
         activity: &str,
     ) -> Result<(), SearchError> {
-        let times = self.reruns().saturating_sub(series.trials.len());
-        series.trials.extend(self.repeat(baseline, &series.faults, times, activity)?);
+        let indexes = series.trials.len()..self.reruns();
+        series.trials.extend(self.repeat(baseline, &series.faults, indexes, activity)?);
         Ok(())
     }
 

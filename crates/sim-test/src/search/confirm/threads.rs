@@ -15,7 +15,7 @@ impl Search<'_> {
         baseline: &Baseline,
         finding: &mut Finding,
     ) -> Result<(), SearchError> {
-        let Finding { diagnosis, trial, faults, reruns, .. } = finding;
+        let Finding { diagnosis, trial, reruns, .. } = finding;
         let Some(hang) = &trial.history.hang else { return Ok(()) };
         if diagnosis.violation != Violation::Claim(Kind::Stuck)
             || diagnosis.cause != Cause::Hang
@@ -27,10 +27,9 @@ impl Search<'_> {
         }
         let mut test = self.context.test.clone();
         test.dumps_threads = true;
-        let mut reruns = self.with_test(&test, trial, |search| {
-            search.repeat(baseline, faults, 1, "taking a thread dump")
-        })?;
-        if let Some(rerun) = reruns.pop() {
+        let rerun = self
+            .with_test(&test, |search| search.run_again(baseline, trial, "taking a thread dump"))?;
+        if let Some(rerun) = rerun {
             finding.threads = Threads::read(&rerun);
             trial.log.extend(Threads::dump_of(&rerun).into_iter().map(|note| Note {
                 at: hang.at,

@@ -13,6 +13,7 @@ pub fn definitions() -> Value {
         "test": test().0,
         "claims": claims().0,
         "test.accept": accept().0,
+        "test.trial": trial().0,
         "test.containers": containers().0,
         "test.fault": fault().0,
         "test.fault.call": call().0,
@@ -42,8 +43,15 @@ fn test() -> Table {
         .key(
             "schedule-seed",
             integer(),
-            "The seed of the order in which a replay delivers inputs and responses.",
+            "The seed from which a replay derives those of its trials, instead of `seed`.",
         )
+        .key(
+            "start-time",
+            integer(),
+            "When trials on the simulated clock start, in seconds since 1970 [default: the next \
+             midnight in UTC].",
+        )
+        .key("trial", reference("test.trial"), "The trial that `--exact` repeats.")
         .key(
             "topic",
             named(reference("test.topic")),
@@ -121,6 +129,18 @@ fn accept() -> Table {
         )
         .key("reason", string(), "Why you tolerate it. It must not be empty.")
         .required(&["cause", "reason"])
+}
+
+fn trial() -> Table {
+    let description = "One trial of a replay file. `sim test` writes this table after a failure.";
+    Table::new("[test.trial]", description)
+        .key("seed", integer(), "It decides the order of threads, and their random numbers.")
+        .key("digest", string(), "A hash of what the test observed.")
+        .key("checkpoints", string(), "Short hashes that locate the first difference.")
+        .key("from-search", boolean(), "Whether it has the shorter waits of a search.")
+        .key("repeats-loss", boolean(), "Whether it ends early at a loss that is already known.")
+        .key("fault", list(reference("test.fault")), "Its faults, if they are not the file's.")
+        .required(&["seed", "digest"])
 }
 
 fn containers() -> Table {

@@ -27,8 +27,8 @@ impl<'a> Commands<'a> {
     pub fn script(&self, client: Client, command: &'a str) -> Result<Script<'a>, Fatal> {
         let Context { test, workspace, .. } = *self.context;
         let mut parameters = self.parameters.clone();
-        // Only the commands that send inputs share the time of the application.
-        if !matches!(client, Client::Send | Client::Step) {
+        // A check may work under a tracer even if the application does not.
+        if !matches!(client, Client::Send | Client::Step) && !parameters.clock.is_simulated() {
             parameters.clock = Clock::real();
         }
         if let Some(router) = &self.router {

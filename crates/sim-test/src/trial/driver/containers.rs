@@ -50,15 +50,15 @@ fn flattened(path: &Path) -> String {
 
 impl<'a> Containers<'a> {
     pub fn new(test: &'a Test, parameters: &Parameters) -> Containers<'a> {
-        // The numbers of trials repeat.
+        // The setup may run again in the same directory.
         static CREATED: AtomicUsize = AtomicUsize::new(0);
         let root = parameters.directory.parent().expect("{dir} is in the trial's directory");
         let name = format!("containers-{}", CREATED.fetch_add(1, Ordering::Relaxed));
         Containers {
             test,
             root: root.into(),
-            directory: root.with_file_name(name),
-            created: SystemTime::now(),
+            directory: root.with_extension(name),
+            created: seedlog_scheduler::real_system_time(),
             started: Vec::new(),
             stopped: BTreeMap::new(),
         }

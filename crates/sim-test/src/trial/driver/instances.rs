@@ -9,6 +9,7 @@ use std::time::{Duration, Instant as RealInstant};
 use nix::sys::signal::Signal;
 use seedlog_clock::Clock;
 use seedlog_isolation::Network;
+use seedlog_scheduler::{Controller, controller};
 
 use super::Context;
 use super::containers::Containers;
@@ -25,8 +26,9 @@ use crate::trial::machine::{Event, Port, Probe};
 use crate::trial::record::{Note, Observations};
 
 pub const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
-/// It is real time, because a list of sockets takes longer than a skipped minute.
 const OBSERVATION_INTERVAL: Duration = Duration::from_millis(100);
+/// A list of sockets costs more than a skipped minute, so the simulated interval grows each time.
+const OBSERVATION_GROWTH: u32 = 2;
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 const DUMP_TIME: Duration = Duration::from_secs(2);
 /// What Spring for Apache Kafka prints by default.
@@ -184,6 +186,7 @@ impl<'a> Instances<'a> {
         let group = workspace
             .start_application(upgrade.unwrap_or(&test.processes[index].command), test, &parameters)
             .map_err(Fatal::Command)?;
+        self.observing = Throttle::new(Clock::real(), OBSERVATION_INTERVAL);
         self.logs.insert(instance.clone(), group.log.clone());
         self.running.insert(instance, Running { group, http_port, network: parameters.network });
         Ok(())
@@ -225,7 +228,7 @@ impl<'a> Instances<'a> {
     /// Returns the exits, and from time to time the use of the CPU.
     pub fn poll(&mut self) -> Vec<Event> {
         let mut events = Vec::new();
-        if self.sampled.elapsed() >= SAMPLE_INTERVAL {
+        if !self.context.clock.is_simulated() && self.sampled.elapsed() >= SAMPLE_INTERVAL {
             self.sampled = RealInstant::now();
             let times = self
                 .groups()
@@ -264,9 +267,10 @@ impl<'a> Instances<'a> {
 
     /// Records the sockets and the files of the instances from time to time.
     pub fn observe(&mut self) {
-        self.observing.run(|| {
+        let has_other_peers = controller().is_none_or(Controller::has_outside_server);
+        let observed = self.observing.run(|| {
             for (instance, running @ Running { group, network, .. }) in &self.running {
-                if network.is_none() && self.parameters.clock.may_have_other_peers() {
+                if network.is_none() && has_other_peers {
                     let peers =
                         group.peers().into_iter().filter(|peer| !self.brokers.contains(peer));
                     self.observations.peers.extend(peers);
@@ -277,6 +281,9 @@ impl<'a> Instances<'a> {
                 }
             }
         });
+        if observed.is_some() && self.context.clock.is_simulated() {
+            self.observing.interval *= OBSERVATION_GROWTH;
+        }
     }
 
     pub fn logged_errors(&self) -> ErrorCounts {

@@ -164,14 +164,18 @@ struct Target {
 #[derive(Default)]
 pub struct Prober {
     targets: BTreeMap<Instance, Target>,
-    /// The processes of which an instance has passed.
-    passed: BTreeSet<String>,
+    /// The processes of which an instance has passed, also in a run without faults.
+    pub passed: BTreeSet<String>,
     last_failure: Option<ProbeFailure>,
     /// The next poll is due then. Skipping further would make the probes minutes apart.
     pub deadline: Option<Instant>,
 }
 
 impl Prober {
+    pub fn new(passed: BTreeSet<String>) -> Prober {
+        Prober { passed, ..Prober::default() }
+    }
+
     /// Returns the last failure if no probe has succeeded.
     pub fn only_failure(&self) -> Option<ProbeFailure> {
         self.last_failure.filter(|_| self.passed.is_empty())

@@ -16,17 +16,19 @@ mod skipping;
 mod user_rules;
 
 use std::collections::BTreeSet;
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant as RealInstant};
 
 use seedlog::time::Instant;
 use seedlog_clock::Clock;
+use seedlog_scheduler::{Controller, controller};
 use seedlog_sim_live::Control;
 use seedlog_sim_live::server::RegistryServer;
 use seedlog_supervisor::copy_tree;
-use tracing::{info, info_span};
+use tracing::info;
 
 use self::bypass::{Guard, Scripts};
 use self::commands::Commands;
@@ -37,128 +39,28 @@ use self::router::{TrialRouter, brokers};
 use self::setup::Preparation;
 pub use self::setup::run_setup;
 use self::skipping::Skipping;
+use super::context::{Activity, Caller, Context};
 use super::error::{Fatal, Stall, Stop};
-use super::machine::{Action, Event, Evidence, Hint, Purpose, Setup, Status, Trial};
-use super::record::{Finished, Job, Note, State};
-use crate::clock::{ClockKind, ClockUsage, Schedule};
-use crate::cluster::{Cluster, ClusterError, Firing, Kafka, KafkaCluster, SimulatedCluster};
-use crate::dependency::{PreparedStore, Proxies, ProxyAction, TrialStores, postgres_server};
+use super::machine::{Action, Event, Evidence, Purpose, Setup, Status, Trial};
+use super::record::{Finished, Note};
+use crate::clock::ClockUsage;
+use crate::cluster::{Cluster, ClusterError, Firing};
+use crate::dependency::{Proxies, ProxyAction, TrialStores};
 use crate::files::OutputFiles;
 use crate::history::History;
-use crate::inputs::Inputs;
 use crate::obstacle::failed_login;
-use crate::process::{
-    Client, Gate, KnownServers, Parameters, Peer, Policy, SocketThread, UserPostgres, Workspace,
-    lock, real_clock,
-};
-use crate::queries::{Checker, KnownColumns, Occasion};
+use crate::process::{Client, Gate, Parameters, SocketThread, lock};
+use crate::queries::{Checker, Occasion};
 use crate::sink::{Sink, write_inputs};
 use crate::source::{Source, StepRunner};
 use crate::spec::Test;
-use crate::undecided::UndecidedReason;
 
 /// The longest time between two looks at the processes and the logs.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The same while a commit may wait for the queries of invariants.
 const QUERY_INTERVAL: Duration = Duration::from_millis(1);
-/// The least time between two runs, so that a field with whole seconds differs between them.
+/// The least time between two real runs, so that a field with whole seconds differs between them.
 const STAGGER: Duration = Duration::from_millis(1_200);
-/// With the simulated clock, every other such run starts this much later. A field with the minute
-/// or the hour then differs between them, as it does in a trial with long faults.
-const SIMULATED_STAGGER: Duration = Duration::from_secs(3 * 3_600 + 7 * 60 + 11);
-/// The time in which the listeners of a cluster close.
-const CLOSE_TIME: Duration = Duration::from_millis(50);
-
-/// What the trials of a test tell each other and the search, also across a change of the clock.
-#[derive(Default)]
-pub struct Shared {
-    finished: AtomicUsize,
-    known_columns: KnownColumns,
-    /// The servers whose content `--check` judges. Every command may use them.
-    checked_servers: Mutex<Vec<Peer>>,
-    /// The distinct lines to show while trials run.
-    pub warnings: Mutex<Vec<String>>,
-    /// The first failure that any trial has shown. The test cannot hold after it.
-    pub first_failure: Mutex<Option<UndecidedReason>>,
-}
-
-impl Shared {
-    fn warn(&self, warning: String) {
-        let mut warnings = lock(&self.warnings);
-        if !warnings.contains(&warning) {
-            warnings.push(warning);
-        }
-    }
-}
-
-/// What all trials of a test share.
-pub struct Context<'a> {
-    pub test: &'a Test,
-    pub inputs: &'a Inputs,
-    pub workspace: &'a Workspace,
-    pub clock: ClockKind,
-    pub schedule: Schedule,
-    pub stores: &'a [PreparedStore],
-    pub user_postgres: &'a UserPostgres,
-    pub kafka: Option<&'a Kafka>,
-    /// Whether trials record their clusters.
-    pub records: bool,
-    /// Whether the application can be traced with the real clock.
-    pub may_trace: bool,
-    pub shared: &'a Shared,
-    pub trials: &'a AtomicUsize,
-    /// The number of trials whose application has not fetched yet.
-    pub starting: &'a AtomicUsize,
-    /// When a trial last wrote its first input.
-    pub first_write: &'a Mutex<Option<RealInstant>>,
-}
-
-impl<'a> Context<'a> {
-    fn start_cluster(
-        &self,
-        registry: RegistryServer,
-        recording: Option<PathBuf>,
-        history: &History,
-        clock: &Clock,
-    ) -> Result<Box<dyn Cluster + 'a>, ClusterError> {
-        let Context { test, inputs, .. } = *self;
-        Ok(match self.kafka {
-            Some(kafka) => Box::new(KafkaCluster::start(kafka, test, registry, inputs, history)?),
-            None => Box::new(SimulatedCluster::start(
-                test, registry, recording, inputs, history, clock,
-            )?),
-        })
-    }
-
-    fn new_clock(&self) -> Result<Clock, Fatal> {
-        if self.clock.is_simulated() {
-            return Ok(Clock::simulated()?);
-        }
-        Ok(if self.may_trace { real_clock() } else { Clock::real() })
-    }
-
-    fn staggers_clocks(&self) -> bool {
-        self.clock.is_simulated() && self.inputs.is_fixed && self.test.outside_servers().is_empty()
-    }
-
-    fn policy(&self) -> Policy {
-        let brokers =
-            self.kafka.iter().flat_map(|kafka| kafka.brokers.values().chain(&kafka.bootstrap));
-        let known = KnownServers {
-            brokers: brokers.copied().collect(),
-            postgres: self.user_postgres.clone(),
-            checked: lock(&self.shared.checked_servers).clone(),
-        };
-        Policy::new(self.test, self.workspace, known)
-    }
-}
-
-/// The part of the search that has started a trial. It alone knows the user's budget.
-pub struct Caller<'a> {
-    pub is_aborted: &'a dyn Fn(&Trial<'_>) -> bool,
-    pub next_job: &'a dyn Fn(State) -> Option<Job>,
-    pub hint: &'a dyn Fn(Hint),
-}
 
 /// Counts a trial as starting until it is dropped.
 struct Starting<'a>(&'a AtomicUsize);
@@ -196,83 +98,68 @@ struct Driver<'a> {
     clock: Clock,
     skipping: Skipping,
     started: RealInstant,
-    skipped_at_start: Duration,
 }
 
-/// Runs a trial to its end. Commands trust the test's certificates only once a client has used TLS,
-/// so a trial that shows this starts again.
+/// Commands trust the test's certificates only once a client has used TLS, so a run that shows
+/// this starts again.
+pub fn with_tls_restart<T>(test: &Test, run: impl Fn() -> Result<T, Fatal>) -> Result<T, Fatal> {
+    let used_tls = test.tls.is_used();
+    let result = run();
+    let is_harmful = result.as_ref().is_err_and(Fatal::is_harmful);
+    if !used_tls && test.tls.is_used() && !is_harmful { run() } else { result }
+}
+
+/// Runs a trial in this process, with its files in `root`. Returns `None` if it has learned of a
+/// server, and has to start again.
 pub fn drive(
     context: &Context<'_>,
     purpose: Purpose<'_>,
     caller: &Caller<'_>,
-) -> Result<Finished, Fatal> {
-    with_tls_restart(context.test, || drive_once(context, purpose.clone(), caller))
-}
-
-fn with_tls_restart<T>(test: &Test, run: impl Fn() -> Result<T, Fatal>) -> Result<T, Fatal> {
-    let used_tls = test.tls.is_used();
-    let result = run();
-    if !used_tls && test.tls.is_used() && !is_harmful(&result) { run() } else { result }
-}
-
-const fn is_harmful<T>(result: &Result<T, Fatal>) -> bool {
-    matches!(result, Err(Fatal::Bypass(_) | Fatal::Unsafe(_)))
-}
-
-fn drive_once(
-    context: &Context<'_>,
-    purpose: Purpose<'_>,
-    caller: &Caller<'_>,
-) -> Result<Finished, Fatal> {
-    let number = context.trials.fetch_add(1, Ordering::Relaxed);
-    let _span = info_span!("trial", number).entered();
+    root: &Path,
+) -> Result<Option<Finished>, Fatal> {
     let clock = context.new_clock()?;
-    let is_normal = matches!(purpose, Purpose::Normal { .. });
-    if is_normal && context.staggers_clocks() && number % 2 == 1 {
-        clock.skip_to(clock.now() + SIMULATED_STAGGER);
-    }
-    let inputs = context.inputs.on_clock(&clock).with_partitions(purpose.partitions());
+    let inputs = context.inputs.clone().with_partitions(purpose.partitions());
     let context = &Context { inputs: &inputs, ..*context };
     let sockets = SocketThread::start(&clock).map_err(|source| ClusterError::Runtime { source })?;
     let _runtime = sockets.enter();
-    let root = context.workspace.directory.join(format!("trial-{number}"));
-    let recording = context.records.then(|| root.with_extension("rec"));
-    let trial = Trial::new(
-        Setup {
-            test: context.test,
-            inputs: context.inputs,
-            number,
-            clock: context.clock,
-            schedule: context.schedule,
-        },
-        purpose.clone(),
-    );
-    let mut driver = Driver::new(context, caller, clock, trial, &root, recording.clone())?;
+    let occupy = |port: &u16| TcpListener::bind((Ipv4Addr::UNSPECIFIED, *port));
+    let _listeners = Vec::from_iter(context.occupied_ports.iter().map(occupy));
+    let acts_at_rest =
+        clock.is_simulated() && purpose.is_rerun() && !context.seed.has_long_delays();
+    let setup = Setup {
+        test: context.test,
+        inputs: context.inputs,
+        number: context.seed.variant(),
+        clock: context.clock,
+        acts_at_rest,
+    };
+    let mut driver = Driver::new(
+        context,
+        caller,
+        clock,
+        Trial::new(setup, purpose),
+        root,
+        context.recording(root),
+    )?;
     let stop = driver.run().err();
-    let is_declared_by_check = driver.trial.job().is_none() && driver.declare_checked_servers();
+    let lacks_host = driver.lacks_host();
+    let starts_again =
+        lacks_host || (driver.trial.job().is_none() && driver.declare_checked_servers());
     let refusals = driver.finish_refusals(stop.as_ref());
     let result = driver.finish(stop);
-    let _ = seedlog_image::remove(&root);
-    // The next trial needs the same ports.
-    if context.test.spec.port.is_some() {
-        std::thread::sleep(CLOSE_TIME);
+    if lacks_host {
+        context.shared.use_host();
     }
-    if !is_harmful(&result) {
-        if is_declared_by_check {
-            return drive_once(context, purpose, caller);
+    if !result.as_ref().is_err_and(Fatal::is_harmful) {
+        if starts_again {
+            return Ok(None);
         }
         refusals?;
     }
-    let mut finished = result?;
+    let finished = result?;
     info!(end = %context.test.redact(&format!("{:?}", finished.end)), "the trial ends");
     warn_of_servers(context, &finished.history);
-    finished.id = context.shared.finished.fetch_add(1, Ordering::Relaxed);
-    if let Some(recorder) = &context.test.recorder
-        && let Some(log) = finished.history.take_log()
-    {
-        recorder.add_trial(finished.with_history(log), &context.test.secrets);
-    }
-    Ok(Finished { recording, ..finished })
+    Ok(Some(finished))
 }
 
 fn warn_of_servers(context: &Context<'_>, history: &History) {
@@ -324,9 +211,7 @@ impl<'a> Driver<'a> {
         let cluster = context
             .start_cluster(registry.clone(), recording, trial.history(), &clock)
             .map_err(Fatal::Cluster)?;
-        let proxies = Proxies::new(test, inputs, &stores, &clock, context.schedule, |time| {
-            cluster.time_of(time)
-        });
+        let proxies = Proxies::new(test, inputs, &stores, &clock, |time| cluster.time_of(time));
         let path = root.join("tls");
         let parameters = Parameters {
             trust: test
@@ -368,7 +253,7 @@ impl<'a> Driver<'a> {
             guard: Guard::new(context, policy, trial.job().is_none()),
             preparation: None,
             files: OutputFiles::of(test, &parameters, &inputs.finder),
-            prober: Prober::default(),
+            prober: Prober::new(lock(&context.shared.live_processes).clone()),
             source: commands.source()?,
             sink: commands.sink()?,
             instances,
@@ -379,20 +264,23 @@ impl<'a> Driver<'a> {
             registry,
             proxies,
             stores,
-            skipping: Skipping::new(),
+            skipping: Skipping::default(),
             started: RealInstant::now(),
-            skipped_at_start: clock.skipped(),
             clock,
         })
     }
 
     fn run(&mut self) -> Result<(), Stop> {
         while let Some(deadline) = self.deadline {
-            if (self.caller.is_aborted)(&self.trial) || self.clock.unsupported().is_some() {
+            let activity =
+                Activity { job: self.trial.job(), suspects_failure: self.trial.suspects_failure() };
+            let is_unsupported = self.clock.unsupported().is_some()
+                || controller().is_some_and(Controller::has_unsupported_use);
+            if (self.caller.is_aborted)(activity) || is_unsupported || self.lacks_host() {
                 return Err(Stop::Aborted);
             }
-            let firings = if self.clock.is_simulated() {
-                self.serve_skipping(deadline)?
+            let firings = if let Some(scheduler) = controller() {
+                self.serve_skipping(scheduler, deadline)?
             } else {
                 self.serve(deadline.min(self.cluster.now() + POLL_INTERVAL))?
             };
@@ -406,10 +294,34 @@ impl<'a> Driver<'a> {
                 self.trial.history_mut().observed.logged_errors = self.instances.logged_errors();
             }
         }
-        if self.clock.is_simulated() && self.trial.job().is_none() {
-            self.measure_idle_speed()?;
+        if let Some(scheduler) = controller().filter(|_| self.trial.job().is_none()) {
+            self.measure_idle_speed(scheduler)?;
         }
         Ok(())
+    }
+
+    /// Returns whether a command needs a server that this trial cannot reach.
+    fn lacks_host(&self) -> bool {
+        self.commands.gate.has_allowed_server() && self.context.is_self_contained()
+    }
+
+    fn clock_usage(&self) -> ClockUsage {
+        let own = ClockUsage {
+            real: self.started.elapsed(),
+            idle_speed: self.skipping.idle_speed,
+            is_traced: self.clock.is_traced(),
+            unsupported: self.clock.unsupported().as_ref().map(ToString::to_string),
+            ..ClockUsage::default()
+        };
+        let Some(usage) = controller().map(Controller::usage) else { return own };
+        ClockUsage {
+            real: usage.real_time,
+            skipped: own.real.saturating_sub(usage.real_time),
+            unsupported: usage.unsupported,
+            outside_servers: usage.outside_servers,
+            disturbances: usage.disturbances.iter().map(ToString::to_string).collect(),
+            ..own
+        }
     }
 
     /// Looks for connections that bypass a proxy. Returns the real time until the next look.
@@ -460,7 +372,8 @@ impl<'a> Driver<'a> {
         self.instances.record_connections(history)?;
         let refused_at = history.refused_at.unwrap_or(self.cluster.now());
         history.observed.refused_at = history.has_refused_connection().then_some(refused_at);
-        history.observed.has_outside_server |= !self.clock.outside_servers().is_empty();
+        history.observed.has_outside_server |=
+            controller().is_some_and(Controller::has_outside_server);
         if self.trial.job().is_some() {
             warn_of_servers(self.context, self.trial.history());
         } else if self.commands.gate.has_refused_application() {
@@ -499,7 +412,7 @@ impl<'a> Driver<'a> {
         let rules = self.rules.iter();
         let files = self.parameters.directory.read_dir();
         Status {
-            skipped: self.clock.skipped() - self.skipped_at_start,
+            skipped: controller().map(Controller::skipped).unwrap_or_default(),
             firings,
             times_fired: rules.map(|rule| (rule.clone(), self.cluster.times_fired(rule))).collect(),
             cluster: self.cluster.status(),
@@ -615,7 +528,7 @@ impl<'a> Driver<'a> {
         let mut last = lock(self.context.first_write);
         let is_staggered = self.context.inputs.is_fixed && self.trial.job().is_none();
         if is_staggered
-            && !self.context.staggers_clocks()
+            && !self.clock.is_simulated()
             && last.is_some_and(|at| at.elapsed() < STAGGER)
         {
             return Ok(None);
@@ -646,6 +559,7 @@ impl<'a> Driver<'a> {
     /// Ends the processes, and returns what was recorded.
     fn finish(mut self, stop: Option<Stop>) -> Result<Finished, Fatal> {
         let bypass = self.guard.check(&self.instances);
+        let clock_usage = self.clock_usage();
         if let Some(failure) = self
             .prober
             .only_failure()
@@ -657,6 +571,7 @@ impl<'a> Driver<'a> {
         }
         let queries = self.finish_queries(stop.as_ref());
         if self.trial.job().is_none() {
+            lock(&self.context.shared.live_processes).append(&mut self.prober.passed);
             self.trial.history_mut().observed.input_errors = self.instances.input_errors();
         }
         let history = self.trial.history_mut();
@@ -672,7 +587,7 @@ impl<'a> Driver<'a> {
         }
         log.sort_by_key(|note| note.at);
         // Harm to the user's systems comes before any failure that may follow from it.
-        self.proxies.check_original(postgres_server(self.context.stores))?;
+        self.proxies.check()?;
         bypass?;
         queries?;
         let traffic = self.registry.traffic();
@@ -691,19 +606,7 @@ impl<'a> Driver<'a> {
         observations.login_failure = self.cluster.status().login_failure.as_ref().map(failed_login);
         observations.usage = self.proxies.usage();
         observations.connections = self.proxies.max_connections();
-        observations.clock = ClockUsage {
-            real: self.started.elapsed(),
-            skipped: self.clock.skipped() - self.skipped_at_start,
-            idle_speed: self.skipping.idle_speed,
-            is_traced: self.clock.is_traced(),
-            unsupported: self.clock.unsupported().as_ref().map(ToString::to_string),
-            outside_servers: self
-                .clock
-                .outside_servers()
-                .into_iter()
-                .map(|(peer, time)| (peer.to_string(), time))
-                .collect(),
-        };
+        observations.clock = clock_usage;
         info!(clock = ?observations.clock);
         let protocol_error = self.cluster.protocol_error().map(Into::into);
         observations.protocol_error.clone_from(&protocol_error);

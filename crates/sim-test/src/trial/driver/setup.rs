@@ -159,7 +159,7 @@ impl<'a> Driver<'a> {
 
 /// Runs the setup with the servers of a trial. The context must have the real clock.
 pub fn run_setup(context: &Context<'_>, progress: &dyn Fn(&str)) -> Result<SetupResult, Fatal> {
-    let Context { test, inputs, clock, schedule, .. } = *context;
+    let Context { test, inputs, clock, .. } = *context;
     with_tls_restart(test, || {
         loop {
             let sockets = SocketThread::start(&Clock::real());
@@ -168,8 +168,10 @@ pub fn run_setup(context: &Context<'_>, progress: &dyn Fn(&str)) -> Result<Setup
             let root = context.workspace.directory.join("setup");
             let _ = std::fs::remove_dir_all(&root);
             let caller = Caller { is_aborted: &|_| false, next_job: &|_| None, hint: &|_| {} };
-            let trial =
-                Trial::new(Setup { test, inputs, number: 0, clock, schedule }, Purpose::Discovery);
+            let trial = Trial::new(
+                Setup { test, inputs, number: 0, clock, acts_at_rest: false },
+                Purpose::Discovery,
+            );
             let mut driver = Driver::new(context, &caller, Clock::real(), trial, &root, None)?;
             let result = driver.run_setup(progress);
             if !matches!(result, Err(Fatal::Refusal(_))) || !driver.declare_checked_servers() {

@@ -1,26 +1,22 @@
 //! Lets the application run on the simulated clock, and skips the time in which it waits.
 
-use std::time::{Duration, Instant as RealInstant};
+use std::time::{Duration, Instant as SystemInstant};
 
 use seedlog::message::Api;
 use seedlog::time::Instant;
-use seedlog_clock::Idle;
+use seedlog_scheduler::{Controller, Idle};
 
 use super::{Driver, POLL_INTERVAL};
-use crate::clock::Schedule;
 use crate::cluster::Firing;
 use crate::event::EventKind;
 use crate::history::History;
 use crate::trial::error::Stop;
 use crate::trial::machine::Wait;
 
-/// The real time between two looks at a busy application. Most of its wake-ups take the shorter.
-const MIN_PAUSE: Duration = Duration::from_micros(150);
-const MAX_PAUSE: Duration = Duration::from_millis(2);
-/// An ordered schedule lets events overlap once the application has been busy for this long.
-const MAX_BUSY_TIME: Duration = Duration::from_millis(500);
-/// The longest real time between two polls of the trial, which also notice an abort.
-const MAX_REAL_TIME: Duration = Duration::from_millis(100);
+/// The time between two looks while nothing may be skipped.
+const PAUSE: Duration = Duration::from_millis(1);
+/// The longest time between two polls of the trial in that state.
+const MAX_BUSY_TIME: Duration = Duration::from_millis(100);
 /// If the trial's deadline is further away, nothing has happened for some seconds.
 const LONG_WAIT: Duration = Duration::from_secs(1);
 /// In a long wait, timers and Kafka's responses come together. They are late by at most this
@@ -75,19 +71,13 @@ fn is_retrying(history: &History, now: Instant) -> bool {
     failed_at.is_some_and(|at| now < at + MAX_SLACK * 2)
 }
 
+#[derive(Default)]
 pub struct Skipping {
     pub idle_speed: Option<u32>,
     short_timers: u32,
-    last_idle: RealInstant,
-    last_look: RealInstant,
 }
 
 impl Skipping {
-    pub fn new() -> Skipping {
-        let now = RealInstant::now();
-        Skipping { idle_speed: None, short_timers: 0, last_idle: now, last_look: now }
-    }
-
     /// Returns how much to skip if the application's next timer is due after some time.
     fn step(&mut self, timer: Duration, slack: Duration) -> Duration {
         self.short_timers =
@@ -122,21 +112,17 @@ impl Driver<'_> {
         }
     }
 
-    /// `--check` and `--reset` run in real time.
     fn runs_script(&self) -> bool {
         self.preparation.is_some() || self.sink.as_ref().is_some_and(|sink| sink.running.is_some())
     }
 
-    fn is_ordered(&self) -> bool {
-        self.context.schedule != Schedule::Overlapping
-            && !self.runs_script()
-            && self.skipping.last_idle.elapsed() < MAX_BUSY_TIME
-    }
-
     /// Lets the application run until the deadline, until it makes progress, or until a rule fires.
-    pub(super) fn serve_skipping(&mut self, deadline: Instant) -> Result<Vec<Firing>, Stop> {
+    pub(super) fn serve_skipping(
+        &mut self,
+        scheduler: &Controller,
+        deadline: Instant,
+    ) -> Result<Vec<Firing>, Stop> {
         let started = self.cluster.now();
-        let real_start = RealInstant::now();
         let before = self.progress();
         let wait = self.trial.wait();
         let mut until = deadline.min(self.source.deadline().unwrap_or(deadline));
@@ -145,107 +131,80 @@ impl Driver<'_> {
             let soon = (!steps.finished.is_empty()).then_some(started + POLL_INTERVAL);
             until = steps.deadline().into_iter().chain(soon).fold(until, Instant::min);
         }
-        let mut firings = Vec::new();
         loop {
-            let mut idle = self.clock.idle();
-            if self.release_commits()? {
-                idle = None;
+            let idle = scheduler.idle();
+            let has_delivered = self.cluster.deliver();
+            let mut firings = self.cluster.record(self.trial.history_mut());
+            let now = self.cluster.now();
+            let idle_at = SystemInstant::now();
+            // A query lets other threads run, so their deadlines may have changed.
+            let has_released = self.release_commits()? || !idle_at.elapsed().is_zero();
+            if has_released {
+                self.cluster.catch_up();
             }
             firings.extend(self.proxies.poll(self.trial.history_mut(), self.cluster.now()));
             if self.progress() != before || self.runs_script() {
                 self.skipping.short_timers = 0;
                 until = until.min(started + POLL_INTERVAL);
             }
-            let is_due = self.cluster.now() >= until || real_start.elapsed() >= MAX_REAL_TIME;
-            let is_ordered = self.is_ordered();
-            if !firings.is_empty() && (idle.is_some() || !is_ordered) {
-                // The time of the cluster must not be before that of a call.
-                self.cluster.catch_up();
-                firings.extend(self.cluster.record(self.trial.history_mut()));
+            if !firings.is_empty() || now >= until || scheduler.is_aborted() {
                 return Ok(firings);
             }
-            let Some(idle) = idle else {
-                firings.extend(self.serve_busy(is_ordered)?);
-                if is_due && !is_ordered {
-                    return Ok(firings);
+            match idle.filter(|_| self.trial.may_skip()) {
+                _ if has_delivered || has_released => {}
+                Some(idle) => {
+                    let polling_time = polling_time(self.trial.history(), now);
+                    firings =
+                        self.skip(idle, until, slack(wait, until.since(started), polling_time));
                 }
-                continue;
-            };
-            self.skipping.last_idle = RealInstant::now();
-
-            if self.cluster.deliver() || self.proxies.release_next() {
-                firings = self.cluster.record(self.trial.history_mut());
-            } else if is_due && !self.cluster.keeps_responses() {
-                return Ok(firings);
-            } else {
-                let limit = if is_due { self.cluster.now() + POLL_INTERVAL } else { until };
-                let polling_time = polling_time(self.trial.history(), self.cluster.now());
-                firings =
-                    self.skip(idle, limit, slack(wait, until.since(started), polling_time))?;
+                None => {
+                    until = until.min(now + MAX_BUSY_TIME);
+                    // Their results hold the clock.
+                    self.poll_source_and_tables()?;
+                    firings = self.cluster.poll(self.trial.history_mut(), PAUSE);
+                }
             }
-            // An exchange of messages need never end.
-            if is_due && (!is_ordered || real_start.elapsed() >= MAX_BUSY_TIME) {
+            if !firings.is_empty() {
                 return Ok(firings);
             }
         }
     }
 
-    /// Waits a moment for a busy application.
-    fn serve_busy(&mut self, is_ordered: bool) -> Result<Vec<Firing>, Stop> {
-        let mut pause = (self.skipping.last_idle.elapsed() / 2).clamp(MIN_PAUSE, MAX_PAUSE);
-        if self.skipping.last_look.elapsed() >= MAX_PAUSE {
-            self.skipping.last_look = RealInstant::now();
-            // Their results hold the clock.
-            self.poll_source_and_tables()?;
-        }
-        pause = pause.min(self.poll_guard()?);
-        if is_ordered {
-            std::thread::sleep(pause);
-            return Ok(Vec::new());
-        }
-        while self.proxies.release_next() {}
-        Ok(self.cluster.poll(self.trial.history_mut(), pause))
+    fn time_of_deadline(&self, deadline: Option<SystemInstant>) -> Instant {
+        deadline.map_or(Instant::FAR, |time| self.cluster.time_of(time))
     }
 
-    fn time_of_deadline(&self, deadline: Option<RealInstant>) -> Instant {
-        // The cluster's time has whole microseconds, and must not stay short of the deadline.
-        deadline.map_or(Instant::FAR, |time| self.cluster.time_of(time + Duration::from_micros(1)))
-    }
-
-    fn skip(&mut self, idle: Idle, limit: Instant, slack: Duration) -> Result<Vec<Firing>, Stop> {
-        if self.runs_script() || !self.trial.may_skip() {
-            let pause = MAX_PAUSE.min(self.poll_guard()?);
-            return Ok(self.cluster.poll(self.trial.history_mut(), pause));
-        }
+    fn skip(&mut self, idle: Idle, limit: Instant, slack: Duration) -> Vec<Firing> {
         let now = self.cluster.now();
         let wakeup = self.time_of_deadline(idle.deadline).min(limit);
         // A loop that counts its sleeps or its attempts would take many times as long with slack.
-        let limit = self.time_of_deadline(idle.sleep_deadline).min(limit);
+        let limit = self.time_of_deadline(idle.exact_deadline).min(limit);
         let slack = if is_retrying(self.trial.history(), now) { Duration::ZERO } else { slack };
         let step = self.skipping.step(wakeup.since(now), slack);
         self.cluster.skip(now + slack, limit.min(now + step));
-        Ok(self.cluster.record(self.trial.history_mut()))
+        self.cluster.record(self.trial.history_mut())
     }
 
     /// Lets a finished run go on for a moment, to learn what a long wait will cost.
-    pub(super) fn measure_idle_speed(&mut self) -> Result<(), Stop> {
+    pub(super) fn measure_idle_speed(&mut self, scheduler: &Controller) -> Result<(), Stop> {
         let history = self.trial.history().clone();
-        let started = RealInstant::now();
-        let skipped_before = self.clock.skipped();
-        let cpu_time_before = self.clock.cpu_time();
+        let skipped_before = scheduler.skipped();
+        let before = scheduler.usage();
         loop {
-            if (self.context.workspace.is_interrupted)() {
+            if scheduler.is_aborted() {
                 return Err(Stop::Aborted);
             }
-            self.serve_skipping(self.cluster.now() + LONG_WAIT * 2)?;
-            let skipped = self.clock.skipped() - skipped_before;
-            let mut cost = self.clock.cpu_time().saturating_sub(cpu_time_before);
+            self.serve_skipping(scheduler, self.cluster.now() + LONG_WAIT * 2)?;
+            let skipped = scheduler.skipped() - skipped_before;
+            let usage = scheduler.usage();
+            let real_time = usage.real_time - before.real_time;
+            let mut cost = usage.cpu_time.saturating_sub(before.cpu_time);
             if history.has_outside_server {
-                cost = cost.max(started.elapsed() / HELD_TIME_DIVISOR);
+                cost = cost.max(real_time / HELD_TIME_DIVISOR);
             }
             if skipped >= MEASURED_TIME
                 || cost >= MAX_MEASURED_CPU_TIME
-                || started.elapsed() >= MAX_MEASURED_REAL_TIME
+                || real_time >= MAX_MEASURED_REAL_TIME
             {
                 let speed = skipped.as_micros() / cost.as_micros().max(1);
                 self.skipping.idle_speed = Some(u32::try_from(speed).unwrap_or(u32::MAX));
@@ -264,7 +223,7 @@ mod tests {
 
     #[test]
     fn timers_are_late_only_in_a_long_wait_or_while_the_application_polls() {
-        let mut skipping = Skipping::new();
+        let mut skipping = Skipping::default();
         let mut step = |timer, wait| {
             let slack = slack(Wait::Application, Duration::from_secs(wait), Duration::MAX);
             skipping.step(Duration::from_millis(timer), slack).as_millis()

@@ -15,7 +15,7 @@ use super::progress::{Progress, has_output};
 use super::records::RecordFaults;
 use super::supervisor::Supervisor;
 use crate::baseline::Baseline;
-use crate::clock::{ClockKind, Schedule};
+use crate::clock::ClockKind;
 use crate::history::{Check, EventKind, History, Observation, Observed, Submission};
 use crate::inputs::{Input, Inputs};
 use crate::instance::Instance;
@@ -37,10 +37,11 @@ const MAX_SCAN_INTERVAL: Duration = Duration::from_secs(5);
 pub struct Setup<'a> {
     pub test: &'a Test,
     pub inputs: &'a Inputs,
-    /// The number of trials before this one.
+    /// It chooses between equally good forms of a step.
     pub number: usize,
     pub clock: ClockKind,
-    pub schedule: Schedule,
+    /// Whether signals come while the application is at rest, so that timing matters less.
+    pub acts_at_rest: bool,
 }
 
 /// A process that listens on a port, and did not take the inputs.
@@ -72,6 +73,7 @@ pub struct App<'a> {
     pub test: &'a Test,
     pub inputs: &'a Inputs,
     pub trial_number: usize,
+    pub acts_at_rest: bool,
     pub is_rerun: bool,
     /// `None` in a run without faults.
     pub baseline: Option<&'a Baseline>,
@@ -106,7 +108,6 @@ fn new_history(setup: Setup<'_>, baseline: Option<&Baseline>) -> History {
     let observed = Observed {
         control: setup.inputs.control,
         clock: setup.clock,
-        schedule: setup.schedule,
         has_outside_server: !setup.test.outside_servers().is_empty(),
         is_fixed: setup.inputs.is_fixed,
         steps: setup.test.step_layout(),
@@ -115,7 +116,9 @@ fn new_history(setup: Setup<'_>, baseline: Option<&Baseline>) -> History {
     };
     let lineage =
         baseline.map(|baseline| baseline.history.lineage().for_trial()).unwrap_or_default();
-    let mut history = History::new(observed, lineage, setup.test.recorder.is_some());
+    // A trial on the simulated clock returns its history from another process.
+    let keeps_log = setup.test.recorder.is_some() || setup.clock.is_simulated();
+    let mut history = History::new(observed, lineage, keeps_log);
     if let Some(baseline) = baseline {
         history.observed.stable_groups = Some(baseline.stable_groups.clone());
         history.observed.server.clone_from(&baseline.history.server);
@@ -133,13 +136,14 @@ impl<'a> App<'a> {
             test: setup.test,
             inputs: setup.inputs,
             trial_number: setup.number,
+            acts_at_rest: setup.acts_at_rest,
             is_rerun,
             baseline,
             wrong_servers: &[],
             limits: Limits::new(timing, setup.test.idle_option(), is_rerun),
             history: new_history(setup, baseline),
             status: Status::default(),
-            clock: Clock::new(setup.schedule),
+            clock: Clock::default(),
             timeouts: Timeouts::default(),
             progress: Progress::default(),
             records: RecordFaults::default(),

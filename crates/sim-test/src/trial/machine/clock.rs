@@ -11,18 +11,12 @@ use std::time::Duration;
 
 use seedlog::time::Instant;
 
-use crate::clock::Schedule;
-
 /// The precision of waits, and so the longest time until the next deadline. It becomes coarser with
 /// the time that is skipped while nothing happens.
 const MIN_RESOLUTION: Duration = Duration::from_millis(50);
 const MAX_RESOLUTION: Duration = Duration::from_secs(10);
 /// If the driver is later than this, it did not run, so the application had no cluster.
 const MAX_DELAY: Duration = Duration::from_millis(50);
-/// How much longer than its interval a burst waits for time to be skipped.
-const BURST_TIMEOUT: Duration = Duration::from_millis(500);
-/// A nearer deadline could pass before anything is skipped.
-const MIN_SKIP: Duration = Duration::from_millis(10);
 
 /// An application that computes, or waits for a CPU, is not idle. One that polls in a busy loop
 /// looks the same, so waits slow down and do not stop.
@@ -48,7 +42,6 @@ pub struct WaitStart {
 
 #[derive(Default)]
 pub struct Clock {
-    schedule: Schedule,
     now: Instant,
     /// The totals at the last poll.
     counted: WaitStart,
@@ -62,10 +55,6 @@ pub struct Clock {
 }
 
 impl Clock {
-    pub fn new(schedule: Schedule) -> Clock {
-        Clock { schedule, ..Clock::default() }
-    }
-
     pub const fn now(&self) -> Instant {
         self.now
     }
@@ -106,16 +95,9 @@ impl Clock {
         self.deadline = self.deadline.min(self.now + MIN_RESOLUTION);
     }
 
-    /// Returns whether the interval after a burst of inputs is over. An ordered schedule counts
-    /// only skipped time, which does not depend on how fast the application computes.
+    /// Returns whether the interval after a burst of inputs is over.
     pub fn is_burst_due(&mut self, last: WaitStart, interval: Duration) -> bool {
-        if self.schedule == Schedule::Overlapping {
-            return self.has_reached(last.at + interval);
-        }
-        let skipped = self.skipped(last);
-        skipped >= interval
-            || self.waited(last).saturating_sub(skipped) >= interval + BURST_TIMEOUT
-            || self.has_reached(self.now + (interval - skipped).max(MIN_SKIP))
+        self.has_reached(last.at + interval)
     }
 
     /// Returns whether a time has come. If not, it becomes a deadline.
@@ -209,20 +191,5 @@ mod tests {
         clock.advance(clock.now(), Speed::Full, Duration::ZERO);
         assert_eq!(clock.idle(), Duration::ZERO);
         assert_eq!(clock.waited(start).as_millis(), 35);
-    }
-
-    #[test]
-    fn ordered_bursts_wait_for_skipped_time_but_not_forever() {
-        let interval = Duration::from_millis(60);
-        for (skipped, expected_polls) in [(30, 2), (0, 12)] {
-            let mut clock = Clock::new(Schedule::Ordered { seed: 1 });
-            let skipped = Duration::from_millis(skipped);
-            let polls = (1..).find(|poll| {
-                clock.set(clock.now() + MIN_RESOLUTION + skipped);
-                clock.advance(Instant::ZERO, Speed::Full, skipped * *poll);
-                clock.is_burst_due(WaitStart::default(), interval)
-            });
-            assert_eq!(polls, Some(expected_polls));
-        }
     }
 }

@@ -15,7 +15,6 @@ use super::load::{FaultStage, Load};
 use super::supervisor::RunState;
 use crate::baseline::Baseline;
 use crate::claim::Kind;
-use crate::clock::Schedule;
 use crate::cluster::Firing;
 use crate::fault::{Action, Class, Effect, Fault, Trigger};
 use crate::instance::Instance;
@@ -422,11 +421,11 @@ impl<'a> Faults<'a> {
         })
     }
 
-    /// In an ordered trial, the burst that arms a signal waits until the earlier ones are done.
-    /// The signal then hits the first request for that burst, however fast the machine is.
+    /// The burst that arms a signal may wait until the earlier ones are done.
+    /// The signal then hits the first request for that burst, with any seed.
     fn awaits_rest(&self, app: &App<'_>) -> bool {
         let Some(next) = self.pending().filter(|next| !next.is_armed) else { return false };
-        app.history.schedule != Schedule::Overlapping
+        app.acts_at_rest
             && next.planned.action.starts_instance()
             && self.written(app) + self.pace.burst >= next.fault.after_inputs
             && app.clock.idle() < app.limits.quiet

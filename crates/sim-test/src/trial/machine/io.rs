@@ -156,7 +156,7 @@ pub enum Action {
 }
 
 /// Something that the user should know before a run ends.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Deserialize, serde::Serialize)]
 pub enum Hint {
     /// The application handles so many inputs per minute.
     Slow(u128),

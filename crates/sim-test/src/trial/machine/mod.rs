@@ -86,6 +86,10 @@ pub enum Purpose<'a> {
 }
 
 impl Purpose<'_> {
+    pub const fn is_rerun(&self) -> bool {
+        matches!(self, Purpose::Faults { is_rerun: true, .. })
+    }
+
     /// Returns the number of partitions that the first workload asks for.
     pub fn partitions(&self) -> Option<u32> {
         let Purpose::Faults { first, .. } = self else { return None };

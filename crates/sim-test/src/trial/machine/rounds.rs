@@ -285,11 +285,7 @@ impl<'a> Rounds<'a> {
             || app.records.affects_later_rounds
             || (app.is_loaded() && inputs.len() > MAX_REUSED_INPUTS)
             || (!app.test.queries.is_empty() && inputs.len() > MAX_QUERIED_INPUTS)
-            || self.faults.fired().any(|fault| {
-                fault.action.adds_instance()
-                    || fault.action.changes_version()
-                    || fault.partitions.is_some()
-            });
+            || self.faults.fired().any(Fault::affects_later_rounds);
         self.baseline.can_repeat
             && !is_rejecting
             && inputs.len() * 2 <= app.inputs.capacity()

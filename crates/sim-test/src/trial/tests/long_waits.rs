@@ -44,8 +44,8 @@ fn lines(diagnosis: &Diagnosis) -> Vec<String> {
 
 #[test]
 fn a_round_without_missing_outputs_waits_only_for_the_session() {
-    for schedule in [Schedule::Overlapping, Schedule::Ordered { seed: 1 }] {
-        let outcome = Fixture { schedule, ..simulated() }.replace(&[Join]);
+    for acts_at_rest in [false, true] {
+        let outcome = Fixture { acts_at_rest, ..simulated() }.replace(&[Join]);
         outcome.assert_held();
         assert!(outcome.start_of("app#2") < second(1));
         assert!(

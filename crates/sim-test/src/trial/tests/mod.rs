@@ -19,7 +19,7 @@ use super::machine::{Purpose, Setup, Trial, WrongServer};
 use super::{End as Ending, Finished, Job, Miss};
 use crate::baseline::Baseline;
 use crate::claim::{Claim, Kind};
-use crate::clock::{ClockKind, Schedule};
+use crate::clock::ClockKind;
 use crate::diagnosis::{Diagnosis, diagnose, outline};
 use crate::event::EventKind;
 use crate::fault::Action::{self, HoldAll, Kill, LongPause, Terminate};
@@ -48,7 +48,7 @@ struct Fixture {
     inputs: Inputs,
     session_timeout: Duration,
     clock: ClockKind,
-    schedule: Schedule,
+    acts_at_rest: bool,
     recovers: bool,
 }
 
@@ -75,7 +75,7 @@ impl Fixture {
             inputs,
             session_timeout: Duration::ZERO,
             clock: ClockKind::Real,
-            schedule: Schedule::Overlapping,
+            acts_at_rest: false,
             recovers: false,
         }
     }
@@ -91,7 +91,7 @@ impl Fixture {
             inputs: &self.inputs,
             number: 0,
             clock: self.clock,
-            schedule: self.schedule,
+            acts_at_rest: self.acts_at_rest,
         };
         let mut world = World::new(Trial::new(setup, purpose), model);
         world.recovers = self.recovers;

@@ -24,7 +24,6 @@ use super::app::App;
 use super::clock::WaitStart;
 use super::io::Action;
 use super::records::Lag;
-use crate::clock::Schedule;
 use crate::fault::{Effect, Fault, InvalidFault, ParsedFault, Trigger};
 use crate::history::{EventKind, History};
 use crate::instance::Instance;
@@ -222,7 +221,7 @@ impl Injection {
             processes: &processes,
             instances: app.supervisor.running_of(instance.process()).count().max(1),
             is_during_outage: self.is_during_outage,
-            is_ordered: app.history.schedule != Schedule::Overlapping,
+            acts_at_rest: app.acts_at_rest,
             sends_per_input: self.sends_per_input(app),
             reads_before_pause: app.is_simulated()
                 || (app.test.kafka.is_some() && app.trial_number.is_multiple_of(2)),

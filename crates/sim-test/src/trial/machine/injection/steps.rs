@@ -104,7 +104,7 @@ pub struct Context<'a> {
     pub instances: usize,
     pub is_during_outage: bool,
     /// Whether each step is taken while the application is at rest.
-    pub is_ordered: bool,
+    pub acts_at_rest: bool,
     /// After a pause as long as a real session, a client may discard a response that it has not
     /// read. With this, the application begins to process the records first.
     pub reads_before_pause: bool,
@@ -280,7 +280,7 @@ fn kill_steps(fault: &ParsedFault, context: Context<'_>) -> Vec<Step> {
         vec![KILL]
     } else if fault.trigger.api() != Some(Api::Fetch) {
         vec![KILL, context.discard()]
-    } else if !context.is_ordered {
+    } else if !context.acts_at_rest {
         vec![context.release(), READ, KILL]
     } else if fault.state.is_some() {
         vec![context.release(), Step::State, KILL]
@@ -295,7 +295,7 @@ fn terminate_steps(fault: &ParsedFault, context: Context<'_>) -> Vec<Step> {
         vec![SLOW_WRITE, TERMINATE, SLOW_WRITE, release, Step::Exit]
     } else if fault.trigger.when() != When::After {
         vec![TERMINATE, release, Step::Exit]
-    } else if context.is_ordered && fault.trigger.call().is_none() {
+    } else if context.acts_at_rest && fault.trigger.call().is_none() {
         vec![release.clone(), context.hold_requests(), READ, TERMINATE, release, Step::Exit]
     } else {
         vec![release, READ, TERMINATE, Step::Exit]

@@ -1,0 +1,141 @@
+//! The trials of a search on the simulated clock, in an order that does not depend on their speed.
+//!
+//! Each trial gets its cases and its seed when it is planned. Results are counted in the same
+//! order, and further trials are planned only after each. So the number of jobs changes nothing.
+
+use std::collections::VecDeque;
+
+use crate::coverage::{Coverage, Extent, Status};
+use crate::fault::Fault;
+use crate::plan::Case;
+use crate::trial::{End, Finished, Job, State};
+
+/// The most trials that are planned, and not counted yet. No more can run at a time.
+const WINDOW: usize = 32;
+/// More rounds would need fewer starts, but would leave cores idle.
+const MAX_ROUNDS: usize = 12;
+
+/// The cases of one trial.
+#[derive(Clone)]
+pub struct Batch {
+    pub index: usize,
+    pub jobs: VecDeque<Job>,
+}
+
+impl From<Job> for Batch {
+    fn from(job: Job) -> Batch {
+        Batch { index: job.id, jobs: [job].into() }
+    }
+}
+
+enum Stage {
+    Waiting,
+    Running,
+    Ended(Box<Finished>),
+}
+
+struct Slot {
+    batch: Batch,
+    stage: Stage,
+}
+
+impl Slot {
+    fn is_essential(&self) -> bool {
+        self.batch.jobs[0].case.is_essential
+    }
+
+    /// Gives back the cases. Those that have a result get it afterward.
+    fn release(&self, coverage: &mut Coverage) {
+        self.batch.jobs.iter().for_each(|job| coverage.entries[job.id].status = Status::Waiting);
+    }
+}
+
+pub struct Sequence {
+    extent: Extent,
+    max_rounds: usize,
+    planned: usize,
+    slots: VecDeque<Slot>,
+}
+
+impl Sequence {
+    /// `can_repeat` says whether a trial can have several rounds.
+    pub const fn new(extent: Extent, can_repeat: bool) -> Sequence {
+        Sequence {
+            extent,
+            max_rounds: if can_repeat { MAX_ROUNDS } else { 1 },
+            planned: 0,
+            slots: VecDeque::new(),
+        }
+    }
+
+    /// The other cases wait for all essential ones, which may need further attempts.
+    fn take_jobs(&self, coverage: &mut Coverage) -> Option<VecDeque<Job>> {
+        let awaits_essential = self.slots.iter().any(Slot::is_essential);
+        coverage.extent = if awaits_essential { Extent::Essential } else { self.extent };
+        let mut next = coverage.take(None);
+        if next.as_ref()?.case.is_essential {
+            coverage.extent = Extent::Essential;
+        }
+        let mut jobs = VecDeque::new();
+        let mut state = State::default();
+        while let Some(job) = next.take() {
+            state.rounds += 1;
+            state.have_leaders_moved |= job.case.faults.iter().any(|it| it.action.moves_leaders());
+            if state.rounds < self.max_rounds && !ends_trial(&job.case) {
+                next = coverage.take(Some(state));
+            }
+            jobs.push_back(job);
+        }
+        Some(jobs)
+    }
+
+    /// Plans trials. Call it at the start, and after counting each trial.
+    pub fn fill(&mut self, coverage: &mut Coverage) {
+        while self.slots.len() < WINDOW
+            && let Some(jobs) = self.take_jobs(coverage)
+        {
+            self.slots.push_back(Slot {
+                batch: Batch { index: self.planned, jobs },
+                stage: Stage::Waiting,
+            });
+            self.planned += 1;
+        }
+    }
+
+    pub fn start_next(&mut self, only_essential: bool) -> Option<Batch> {
+        let mut waiting = self.slots.iter_mut().filter(|slot| matches!(slot.stage, Stage::Waiting));
+        let slot = waiting.find(|slot| !only_essential || slot.is_essential())?;
+        slot.stage = Stage::Running;
+        Some(slot.batch.clone())
+    }
+
+    /// Keeps a result. A trial that the failure of another has cancelled may run again later.
+    pub fn end(&mut self, index: usize, trial: Finished, is_cancelled: bool) {
+        if let Some(slot) = self.slots.iter_mut().find(|slot| slot.batch.index == index) {
+            let runs_again = is_cancelled && matches!(trial.end, End::Aborted(_));
+            slot.stage = if runs_again { Stage::Waiting } else { Stage::Ended(trial.into()) };
+        }
+    }
+
+    /// Returns the next trial to count. After the time is up, it passes those that never started.
+    pub fn next_result(&mut self, coverage: &mut Coverage, is_cut_short: bool) -> Option<Finished> {
+        let position = self
+            .slots
+            .iter()
+            .position(|slot| !is_cut_short || !matches!(slot.stage, Stage::Waiting))?;
+        let Stage::Ended(_) = self.slots[position].stage else { return None };
+        let slot = self.slots.remove(position)?;
+        slot.release(coverage);
+        if let Stage::Ended(trial) = slot.stage { Some(*trial) } else { None }
+    }
+
+    /// Gives back the cases of all trials that were not counted.
+    pub fn close(&mut self, coverage: &mut Coverage) {
+        self.slots.drain(..).for_each(|slot| slot.release(coverage));
+    }
+}
+
+/// A trial may also end for other reasons. Its remaining cases then go to a later one.
+fn ends_trial(case: &Case) -> bool {
+    case.faults.iter().any(Fault::affects_later_rounds)
+}
