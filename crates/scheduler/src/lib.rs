@@ -95,7 +95,7 @@ pub enum Error {
     Platform,
     #[error("cannot set up namespaces: {0}")]
     Namespaces(String),
-    #[error("the scheduler has failed: {0}")]
+    #[error("{0}")]
     System(String),
     #[error("the threads of the test itself wait for each other")]
     Deadlock,

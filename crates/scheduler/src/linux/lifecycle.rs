@@ -41,6 +41,8 @@ fn await_first_stop(id: i32) -> io::Result<()> {
             Ok(_) | Err(_) => {}
         }
     }
+    // A later wait for any thread must not find it.
+    sys::try_wait(id);
     Ok(())
 }
 

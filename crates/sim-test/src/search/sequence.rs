@@ -44,6 +44,12 @@ impl Slot {
         self.batch.jobs[0].case.is_essential
     }
 
+    /// The essential cases that a trial has left over keep their place in the plan.
+    fn priority(&self) -> impl Ord + use<> {
+        let Job { id, case } = &self.batch.jobs[0];
+        (!case.is_essential, case.is_essential.then(|| (case.is_long(), *id)))
+    }
+
     /// Gives back the cases. Those that have a result get it afterward.
     fn release(&self, coverage: &mut Coverage) {
         self.batch.jobs.iter().for_each(|job| coverage.entries[job.id].status = Status::Waiting);
@@ -100,6 +106,7 @@ impl Sequence {
             });
             self.planned += 1;
         }
+        self.slots.make_contiguous().sort_by_key(Slot::priority);
     }
 
     pub fn start_next(&mut self, only_essential: bool) -> Option<Batch> {

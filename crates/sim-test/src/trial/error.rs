@@ -104,7 +104,7 @@ pub enum Fatal {
     Input(#[from] InputError),
     #[error(transparent)]
     Command(#[from] ProcessError),
-    #[error("a trial could not run on the simulated clock: {0}; pass --clock real")]
+    #[error("the simulated clock has failed, and --clock real may work: {0}")]
     Scheduler(#[from] seedlog_scheduler::Error),
     #[error(transparent)]
     Forwarded(#[from] Forwarded),
