@@ -142,7 +142,7 @@ impl Gap {
                             others; add an invariant that reads it, or name it in one-of"
                 .into(),
             Gap::Decisions => "shows that competing copies have ended differently than without \
-                               faults, as when both succeed; add a never or never-at-rest \
+                               faults; add a never or never-at-rest \
                                invariant that reads it, and says what is right"
                 .into(),
             Gap::Sampled => "gets only some inputs, and not the same ones in every trial".into(),

@@ -13,7 +13,8 @@ const LEVEL_KEYS: &str = "level_name level severity levelname log.level loglevel
 const TEXT_KEYS: &str = "exceptiontype exc_type message msg event @m @mt renderedmessage \
     fields.message fields.error record.message record.exception.value exc_value error err \
     error.message exception exception.message context.exception exc_info @x thrown throwable \
-    cause causedby innerexception previous stack_trace error.stack_trace";
+    cause causedby innerexception previous stack_trace error.stack_trace short_message \
+    full_message";
 /// Further keys with a stack trace, which may have no message.
 const STACK_KEYS: &str = "stack stacktrace exception.stacktrace traceback";
 const FILE_KEYS: &str = "pathname file filename file.path source";

@@ -23,6 +23,8 @@ use crate::secrets::Secrets;
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait for the last lines of a command that has ended.
 const LOG_TIMEOUT: Duration = Duration::from_millis(200);
+/// The same for the application. The reader needs this long for a pipe full of short lines.
+const FULL_LOG_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often to look for processes that were forked while their parents were being signaled.
 const SIGNAL_ROUNDS: usize = 8;
 
@@ -201,6 +203,13 @@ impl<'a> Group<'a> {
         self.signal(Signal::SIGKILL);
         wait_until(LOG_TIMEOUT, || self.log_reader.is_finished());
         Some(status)
+    }
+
+    /// Waits for the last lines of the log, if all processes have ended.
+    pub fn await_log(&self) {
+        if !self.log_reader.is_finished() && !self.has_processes() {
+            wait_until(FULL_LOG_TIMEOUT, || self.log_reader.is_finished());
+        }
     }
 
     /// Returns the status and the stdout of a script once it has ended. If it printed too much, the

@@ -10,6 +10,7 @@ use crate::code::{FailurePoint, TrialLog};
 use crate::coverage::{Example, round_at};
 use crate::diagnosis::{Cause, affected_inputs};
 use crate::fault::{Class, Fault, main_fault};
+use crate::history::History;
 use crate::spec::Accepted;
 use crate::trial::Finished;
 use crate::verdict::{Judgment, Violation};
@@ -84,11 +85,32 @@ fn has_other_callers(log: &TrialLog<'_>, input: usize, call: &Call) -> bool {
     callers.is_some_and(|(of_call, of_input)| of_call != of_input)
 }
 
+fn qualified(operation: &str, dependency: &str) -> String {
+    format!("{operation} of {dependency}")
+}
+
+/// Adds the dependency to an operation that another one also gets.
+fn name_call(history: &History, operation: &str, dependency: &str) -> String {
+    let mut others =
+        history.calls().iter().filter(|call| *call.operation.dependency != *dependency);
+    if others.any(|call| call.is_named(operation)) {
+        qualified(operation, dependency)
+    } else {
+        operation.into()
+    }
+}
+
+fn has_name(call: &Call, name: &str) -> bool {
+    call.is_named(name)
+        || name == qualified(&call.operation.to_string(), &call.operation.dependency)
+}
+
 /// Returns the call that has failed for an input, or else the one at which a fault has fired.
 pub fn failed_call(
     trial: &Finished,
     log: &TrialLog<'_>,
     input: usize,
+    cause: Cause,
     faults: &[Fault],
 ) -> Option<String> {
     let points = main_fault(faults).into_iter().chain(faults);
@@ -106,13 +128,22 @@ pub fn failed_call(
     let hit = points.iter().find(|point| failures.iter().any(|call| point.has_operation_of(call)));
     // An outage begins at one call, and then fails the others too.
     let has_outage = faults.iter().any(|fault| fault.action.class() == Class::Outages);
+    let history = &trial.history;
+    let has_no_evidence = cause == Cause::Unknown
+        && log.callers_for(input).is_none()
+        && history.calls_of(input).all(|call| call.failure.is_none());
     Some(match failures.first() {
         // Without a connection, the test does not see which call the application has tried.
-        Some(other) if has_outage && has_other_callers(log, input, other) => {
+        Some(other) if has_outage && (has_no_evidence || has_other_callers(log, input, other)) => {
             format!("connect to {}", other.operation.dependency)
         }
-        Some(other) if has_outage && hit.is_none() => other.operation.to_string(),
-        _ => hit.unwrap_or(first).operation.clone(),
+        Some(other) if has_outage && hit.is_none() => {
+            name_call(history, &other.operation.to_string(), &other.operation.dependency)
+        }
+        _ => {
+            let point = hit.unwrap_or(first);
+            name_call(history, &point.operation, &point.dependency)
+        }
     })
 }
 
@@ -141,7 +172,7 @@ impl Acceptance {
         };
         let points = Vec::from_iter(affected.iter().map(|affected| FailurePoint {
             place: log.place_for(affected.input),
-            call: failed_call(trial, &log, affected.input, &faults_at(affected.at)),
+            call: failed_call(trial, &log, affected.input, affected.cause, &faults_at(affected.at)),
         }));
         let all = affected.iter().zip(&points);
         for (affected, FailurePoint { place, call }) in all.clone() {
@@ -158,7 +189,7 @@ impl Acceptance {
                 .calls_of(affected.input)
                 .filter(|own| own.has_effect() && own.failure.is_none());
             let is_unrelated = affected.cause == Cause::Unknown
-                && successes.any(|own| call.as_ref().is_some_and(|call| own.is_named(call)));
+                && successes.any(|own| call.as_ref().is_some_and(|call| has_name(own, call)));
             let borrowed = alike.find_map(|(_, point)| point.place.clone());
             let place = place.clone().or(borrowed.filter(|_| !is_unrelated));
             let point = FailurePoint { place, call: call.clone() };

@@ -237,6 +237,7 @@ impl<'a> Instances<'a> {
         }
         for (instance, Running { group, .. }) in &mut self.running {
             if let Some(status) = group.status() {
+                group.await_log();
                 let has_descendants = group.has_processes();
                 events.push(Event::Exited { instance: instance.clone(), status, has_descendants });
             }
