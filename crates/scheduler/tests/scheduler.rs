@@ -160,6 +160,25 @@ fn a_spin_and_an_unknown_wait_end_and_are_named() {
 }
 
 #[test]
+fn the_waiting_loop_of_a_server_takes_a_fixed_time() {
+    let Some(_guard) = begin() else { return };
+    let durations = [0; 2].map(|_| {
+        let running = start(&settings(0), &|controller| {
+            let clock = Clock::simulated().unwrap();
+            let started = clock.now();
+            clock
+                .spawn_server(Command::new(PROGRAMS.join("threads")).arg("spin"))
+                .unwrap()
+                .wait()
+                .unwrap();
+            write!(controller.channel(), "{}", started.elapsed().as_micros()).unwrap();
+        });
+        io::read_to_string(running.unwrap().channel()).unwrap().parse::<u32>().unwrap()
+    });
+    assert!(durations[0] == durations[1] && durations[0] < 20_000, "{durations:?}");
+}
+
+#[test]
 fn a_use_of_the_real_time_is_named() {
     let Some(_guard) = begin() else { return };
     for [name, feature] in [["ntp_time", "adjtimex"], ["blocked_counter", "SIGSEGV is blocked"]] {

@@ -90,7 +90,10 @@ impl Namespaces {
 
     /// Makes `/proc` show the PID namespace of the calling process.
     pub fn mount_proc() -> io::Result<()> {
-        sys::mount(c"proc", c"/proc", libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC, c"")
+        sys::mount(c"proc", c"/proc", libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC, c"")?;
+        // A script outside the run may use the ID in a PID file. It should then name no process.
+        let _ = fs::write("/proc/sys/kernel/ns_last_pid", "3000000");
+        Ok(())
     }
 
     /// Keeps a JVM from the files of JVMs outside this run, which may have the same process IDs.

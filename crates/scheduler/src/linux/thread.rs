@@ -47,6 +47,8 @@ pub struct Progress {
     pub needs_listener: bool,
     /// Whether it waits for the harness or for a child of `vfork`, which no signal interrupts.
     pub is_suspended: bool,
+    /// Whether the thread has waited in a loop since this call.
+    pub has_looped: bool,
 }
 
 pub struct Thread {

@@ -12,7 +12,7 @@ use super::{protocol, sys};
 /// The signal of a stop at the end of a system call.
 const EXIT_STOP: i32 = libc::SIGTRAP | 0x80;
 /// A call that should not block is interrupted if it sleeps at this many ticks of the watchdog.
-const MAX_SLEEPING_TICKS: u32 = 40;
+const MAX_SLEEPING_TICKS: u32 = 200;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {

@@ -1,5 +1,8 @@
-//! Waits for the running thread, and notices if it does not stop. Only this uses real time to make
-//! a decision, so each of its interventions is reported.
+//! Waits for the running thread, and notices if it does not stop. This uses real time, so an
+//! intervention is reported.
+//!
+//! The exception is a server's loop that only waits for another thread, as those of MySQL and
+//! MongoDB do. It has the same effect wherever it is interrupted, and gets a fixed delay.
 
 use std::io;
 
@@ -7,17 +10,27 @@ use seedlog_ptrace::procfs::{self, Position, SyscallFile};
 use seedlog_ptrace::sys::{Alarm, Request, Waited, ptrace, wait};
 use seedlog_ptrace::time::{Format, MILLISECOND, Nanos, SECOND, Setting};
 
+use super::arch::Registers;
 use super::state::Tracer;
 use super::sys;
 use super::tracee::is_asleep;
 use crate::Disturbance;
 use crate::policy::{Class, Precision};
 
-const TICK: Nanos = 25 * MILLISECOND;
+const TICK: Nanos = 5 * MILLISECOND;
 /// A thread blocks in the kernel if it is asleep at this many ticks in a row.
-const BLOCKED_TICKS: u32 = 8;
+const BLOCKED_TICKS: u32 = 40;
 /// The CPU time after which a thread is taken to spin. A compiler or a collector may need much.
 const SPIN_TIME: Nanos = 3 * SECOND;
+/// The same once a thread of its process has spun.
+const LATER_SPIN_TIME: Nanos = 15 * MILLISECOND;
+/// A loop only waits if this many samples of its registers equal earlier ones.
+const REPEATED_SAMPLES: usize = 3;
+const MAX_SAMPLES: usize = 100;
+/// A sample counts if the thread has run for this long since the last.
+const SAMPLE_TIME: Nanos = MILLISECOND / 10;
+/// The delay of such a loop if one step was not enough.
+const LOOP_DELAY: Nanos = 10 * MILLISECOND;
 
 pub enum Stop {
     /// A status of `waitpid`.
@@ -37,7 +50,7 @@ impl Tracer {
     pub fn await_stop(&mut self, id: i32) -> io::Result<Stop> {
         let thread = self.thread(id);
         let process = thread.process;
-        let may_spin = thread.class != Class::Harness;
+        let class = thread.class;
         // A new program or a core dump first waits for the other threads to exit.
         let mut awaits_others =
             matches!(thread.tracee.call().number, libc::SYS_execve | libc::SYS_execveat);
@@ -67,14 +80,57 @@ impl Tracer {
                     sleeping_ticks = 0;
                     let cpu_time = sys::cpu_time(process);
                     let used = cpu_time - *first_cpu_time.get_or_insert(cpu_time);
-                    let limit = if self.process_of(id).has_spun { TICK / 2 } else { SPIN_TIME };
-                    if may_spin && used >= limit {
+                    let limit =
+                        if self.process_of(id).has_spun { LATER_SPIN_TIME } else { SPIN_TIME };
+                    if class == Class::Server
+                        && used >= TICK / 2
+                        && spin_time.is_none()
+                        && let Some(stop) = self.stop_waiting_loop(id)?
+                    {
+                        return Ok(stop);
+                    } else if class != Class::Harness && used >= limit {
                         spin_time = Some(used + TICK);
                         ptrace(Request::Interrupt, id, 0)?;
                     }
                 }
             }
         }
+    }
+
+    /// Samples the registers of a running thread. Returns `None` if it still runs, and computes.
+    fn stop_waiting_loop(&mut self, id: i32) -> io::Result<Option<Stop>> {
+        let process = self.thread(id).process;
+        let mut samples = Vec::new();
+        let mut repeated = 0;
+        let mut sampled_at = 0;
+        for _ in 0..MAX_SAMPLES {
+            ptrace(Request::Interrupt, id, 0)?;
+            let status = loop {
+                match wait(id) {
+                    Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                    waited => break waited?.status,
+                }
+            };
+            if status >> 16 != libc::PTRACE_EVENT_STOP {
+                return Ok(Some(Stop::Status(status)));
+            }
+            let cpu_time = sys::cpu_time(process);
+            if cpu_time - std::mem::replace(&mut sampled_at, cpu_time) >= SAMPLE_TIME {
+                let sample = Registers::read(id)?.to_bytes();
+                repeated += usize::from(samples.contains(&sample));
+                samples.push(sample);
+            }
+            if repeated == REPEATED_SAMPLES {
+                let has_looped = std::mem::replace(&mut self.thread(id).progress.has_looped, true);
+                let delay = if has_looped { LOOP_DELAY } else { 0 };
+                self.log(id, format_args!("waits in a loop"));
+                self.policy.wait(id, Some(self.now() + delay), Precision::Exact);
+                return Ok(Some(Stop::Postponed));
+            }
+            ptrace(Request::Continue, id, 0)?;
+            sys::pause();
+        }
+        Ok(None)
     }
 
     fn handle_other_thread(&mut self, running_process: i32, Waited { thread: id, status }: Waited) {

@@ -47,6 +47,11 @@ impl Registers {
         }
     }
 
+    pub const fn to_bytes(self) -> [u8; size_of::<user_regs_struct>()] {
+        // SAFETY: The struct consists of words, and so has no padding.
+        unsafe { std::mem::transmute(self.0) }
+    }
+
     pub fn write(&self, thread: i32) -> io::Result<()> {
         write_set(thread, libc::NT_PRSTATUS, &self.0)
     }
