@@ -57,7 +57,7 @@ fn a_hang_fails_the_test_unless_it_is_skipped() {
 #[ignore = "slow"]
 fn the_test_falls_back_to_the_real_clock_unless_the_simulated_one_was_requested() {
     let cases =
-        [("spins", "spins:"), ("differs", "behaves differently"), ("reads-uptime", "/proc/uptime")];
+        [("spins", "spins:"), ("differs", "behaves differently"), ("reads-ntp-time", "adjtimex")];
     for (mode, reason) in cases {
         let output = replay(mode, FAILED_SEND, &[], 0);
         let line = output.lines().find(|line| line.starts_with("using the real clock"));
@@ -65,4 +65,10 @@ fn the_test_falls_back_to_the_real_clock_unless_the_simulated_one_was_requested(
     }
     let output = replay("spins", FAILED_SEND, &["--clock", "simulated"], 2);
     assert!(output.contains("pass --clock real"), "{output}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_loop_that_polls_without_a_timeout_keeps_the_simulated_clock() {
+    replay("polls", FAILED_SEND, &["--clock", "simulated"], 0);
 }

@@ -9,6 +9,8 @@ mod commands;
 #[cfg(target_os = "linux")]
 mod deployment;
 #[cfg(target_os = "linux")]
+mod determinism;
+#[cfg(target_os = "linux")]
 mod findings;
 #[cfg(target_os = "linux")]
 mod fixtures;
@@ -84,11 +86,13 @@ fn pids(directory: &Path) -> Vec<String> {
 }
 
 fn is_clean(directory: &Path) -> bool {
-    // A zombie process has an empty command line.
-    let is_gone =
-        |pid: &String| std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default().is_empty();
+    // A trial has its own process IDs, so its processes are found by their working directory.
+    let own = directory.canonicalize().expect("the directory exists");
+    let mut processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    let has_process =
+        processes.any(|it| it.path().join("cwd").read_link().is_ok_and(|it| it == own));
     let is_empty = directory.join("tmp").read_dir().is_ok_and(|mut all| all.next().is_none());
-    is_empty && pids(directory).iter().all(is_gone)
+    is_empty && !has_process
 }
 
 #[test]
@@ -115,7 +119,7 @@ fn nothing_is_left_after_a_signal() {
     for (signal, code) in [("-INT", Some(130)), ("-TERM", Some(130)), ("-KILL", None)] {
         let directory = directory(signal);
         let sim = start(&directory, &["--", FORKS]);
-        assert!(becomes_true(|| pids(&directory).len() == 4) && !is_clean(&directory));
+        assert!(becomes_true(|| pids(&directory).len() >= 4) && !is_clean(&directory));
         assert_eq!(stop(sim, signal).0, code);
         assert!(becomes_true(|| is_clean(&directory)), "{signal}");
     }

@@ -7,7 +7,6 @@ import threading
 import time
 import traceback
 from http.server import BaseHTTPRequestHandler, HTTPServer
-from pathlib import Path
 
 from confluent_kafka import Consumer, Producer
 
@@ -45,9 +44,14 @@ def on_delivery(error, message):
             return
     if mode in ("hangs", "stops"):
         time.sleep(1_000_000)
-    if mode == "reads-uptime":
-        Path("/proc/uptime").read_text()
+    if mode == "reads-ntp-time":
+        ctypes.CDLL(None).adjtimex(ctypes.create_string_buffer(512))
     os._exit(1)
+
+
+def spin():
+    while True:
+        pass
 
 
 def has_simulated_clock():
@@ -61,9 +65,11 @@ copies = 2 if mode == "differs" and has_simulated_clock() else 1
 if "PORT" in os.environ:
     health = HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Health)
     threading.Thread(target=health.serve_forever, daemon=True).start()
+if mode == "spins":
+    threading.Thread(target=spin, daemon=True).start()
 consumer.subscribe(["orders"])
 while True:
-    orders = consumer.consume(100, timeout=0 if mode == "spins" else 0.2)
+    orders = consumer.consume(100, timeout=0 if mode == "polls" else 0.2)
     for order in orders:
         for _ in range(copies):
             producer.produce("invoices", order.value(), order.key(), on_delivery=on_delivery)

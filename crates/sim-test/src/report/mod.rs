@@ -204,11 +204,13 @@ impl Outcome {
         let Reruns { count, reproduced, without_result, .. } = *reruns;
         let mut summary = match count {
             0 => format!("{summary} (not run again"),
+            _ if reruns.is_exact && reproduced == count => format!("{summary} (reproduced exactly"),
+            _ if reruns.is_exact && reproduced > 0 => {
+                format!("{summary} (reproduced exactly, but not with every seed")
+            }
             _ => format!("{summary} (reproduced {reproduced} of {count} times"),
         };
-        if reruns.is_exact {
-            summary += ", and exactly with one seed";
-        }
+
         if without_result > 0 {
             let _ = write!(summary, "; {without_result} stalled or missed the fault");
         }

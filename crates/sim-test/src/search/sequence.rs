@@ -146,3 +146,42 @@ impl Sequence {
 fn ends_trial(case: &Case) -> bool {
     case.faults.iter().any(Fault::affects_later_rounds)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::{Builder, copier, plan_scope};
+    use crate::plan::Plan;
+
+    /// Returns the index of each counted trial, followed by its case. Every trial ends after one
+    /// round, and the one that has started last ends first.
+    fn counted(jobs: usize) -> Vec<[usize; 2]> {
+        let coverage = &mut Coverage::new(Plan::new(&copier(), &plan_scope()));
+        let mut sequence = Sequence::new(Extent::Plan, true);
+        let mut running: Vec<Batch> = Vec::new();
+        let mut counted = Vec::new();
+        loop {
+            sequence.fill(coverage);
+            if let Some(trial) = sequence.next_result(coverage, false) {
+                let case = trial.rounds[0].job.id;
+                coverage.entries[case].status = Status::Passed;
+                counted.push([trial.id, case]);
+            } else if running.len() < jobs
+                && let Some(batch) = sequence.start_next(false)
+            {
+                running.push(batch);
+            } else if let Some(Batch { index, jobs }) = running.pop() {
+                let trial = Builder::new().finish(jobs[0].clone());
+                sequence.end(index, Finished { id: index, ..trial }, false);
+            } else {
+                assert!(coverage.entries.iter().all(|entry| entry.status == Status::Passed));
+                return counted;
+            }
+        }
+    }
+
+    #[test]
+    fn every_case_runs_with_the_same_seed_in_whatever_order_trials_end() {
+        assert_eq!(counted(7), counted(1));
+    }
+}

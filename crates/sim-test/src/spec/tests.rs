@@ -1,5 +1,5 @@
 use super::name::name_of;
-use super::{SearchOptions, Spec, StoreOption, Test};
+use super::{RecordedTrial, SearchOptions, Spec, StoreOption, Test};
 use crate::clock::ClockKind;
 use crate::fault::Class;
 use crate::process::Workspace;
