@@ -55,7 +55,7 @@ pub fn capabilities(console: &Console<'_>) -> Vec<Capability> {
         try_images(console.is_interrupted),
         Capability { untested, ..Capability::new("image-names", engine) },
     ];
-    let sockets = SocketThread::start(&Clock::real());
+    let sockets = SocketThread::start();
     let _runtime = sockets.as_ref().map(SocketThread::enter);
     for product in PRODUCTS.iter().take_while(|_| !(console.is_interrupted)()) {
         (console.progress)(&format!("starting {}", product.name));

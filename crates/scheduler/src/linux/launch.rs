@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use nix::unistd::{Pid, setpgid};
 use seedlog_clock::lock;
 use seedlog_ptrace::procfs::Memory;
 use seedlog_ptrace::sys::{kill, wait};
@@ -181,7 +182,7 @@ impl Launch<'_> {
 
     fn run_first(&self, channel: UnixStream) -> Result<(), Error> {
         // Ctrl-C must reach only the parent, which then aborts the run.
-        let _ = nix::unistd::setsid();
+        let _ = setpgid(Pid::this(), Pid::this());
         sys::reset_signals();
         release_descriptors(&[channel.as_raw_fd(), self.results.as_raw_fd()])?;
         let namespaces = NAMESPACE_FAILURE.get().is_none().then(|| {

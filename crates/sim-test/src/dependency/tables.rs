@@ -182,7 +182,7 @@ impl TrialStores {
                 _ = sender.send(FinishedRead { tables: reader.read(), _hold: reader.clock.hold() });
             }
         };
-        let thread = (!stores.is_empty()).then(|| thread::spawn(clock.track(serve)));
+        let thread = (!stores.is_empty()).then(|| thread::spawn(serve));
         Ok(TrialStores {
             shared,
             sessions,

@@ -8,7 +8,6 @@ use std::sync::{Arc, Mutex, Weak};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use seedlog_clock::Clock;
 use seedlog_schemas::Registry;
 use seedlog_sim_live::server::RegistryServer;
 use serde::Deserialize;
@@ -83,7 +82,7 @@ struct SharedRegistry {
 
 impl SharedRegistry {
     fn start(schemas: &Registry) -> Result<SharedRegistry, String> {
-        let sockets = SocketThread::start(&Clock::real()).map_err(|error| error.to_string())?;
+        let sockets = SocketThread::start().map_err(|error| error.to_string())?;
         let server = {
             let _runtime = sockets.enter();
             RegistryServer::start(schemas.clone(), 0)?

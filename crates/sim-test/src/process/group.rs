@@ -71,7 +71,7 @@ impl<'a> Group<'a> {
         let log = Log::new(clock.clone());
         let log_reader = thread::spawn({
             let log = log.clone();
-            clock.track(move || log.read(output, &secrets))
+            move || log.read(output, &secrets)
         });
         let busy = Mutex::default();
         Group {
@@ -94,11 +94,11 @@ impl<'a> Group<'a> {
     /// Starts to read up to `limit` bytes of stdout for [`Group::output`].
     pub(super) fn capture(&mut self, limit: usize) {
         let mut stdout = self.take_stdout().take(u64::try_from(limit + 1).unwrap_or(u64::MAX));
-        let reader = thread::spawn(self.clock.track(move || {
+        let reader = thread::spawn(move || {
             let mut bytes = Vec::new();
             let _ = stdout.read_to_end(&mut bytes);
             (bytes.len() <= limit).then_some(bytes)
-        }));
+        });
         self.capture = Some(Capture { reader, limit });
     }
 

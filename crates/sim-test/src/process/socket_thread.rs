@@ -2,7 +2,6 @@
 
 use std::io;
 
-use seedlog_clock::Clock;
 use tokio::runtime::{Builder, EnterGuard, Handle};
 use tokio::sync::oneshot;
 
@@ -13,11 +12,11 @@ pub struct SocketThread {
 }
 
 impl SocketThread {
-    pub fn start(clock: &Clock) -> io::Result<SocketThread> {
+    pub fn start() -> io::Result<SocketThread> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let (stop, stopped) = oneshot::channel();
         let thread = SocketThread { runtime: runtime.handle().clone(), _stop: stop };
-        std::thread::spawn(clock.track(move || runtime.block_on(stopped)));
+        std::thread::spawn(move || runtime.block_on(stopped));
         Ok(thread)
     }
 

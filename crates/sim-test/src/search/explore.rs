@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use super::confirm::{Doubtful, InputLimit, Suspect};
 use super::progress::Progress;
 use super::scheduler::{self, Work};
-use super::sequence::{Batch, Sequence};
+use super::sequence::{Batch, Sequence, Startable};
 use super::shrink::has_workload;
 use super::{Finding, Monitor, Results, Search, SearchError, Undecided, lock};
 use crate::baseline::Baseline;
@@ -79,13 +79,22 @@ impl Exploration<'_> {
         case.is_long() && !self.context.clock.is_simulated()
     }
 
+    fn startable(&self) -> Startable {
+        if self.should_stop() {
+            Startable::None
+        } else if Instant::now() >= self.soft_deadline {
+            Startable::Essential
+        } else {
+            Startable::All
+        }
+    }
+
     /// Plans further trials of the sequence, and returns the next one to count if it has ended.
     fn next_result(&self) -> Option<Finished> {
         let mut sequence = lock(self.sequence.as_ref().filter(|_| lock(&self.failure).is_none())?);
         let mut coverage = lock(&self.coverage);
         sequence.fill(&mut coverage);
-        let is_cut_short = self.should_stop() || Instant::now() >= self.soft_deadline;
-        sequence.next_result(&mut coverage, is_cut_short)
+        sequence.next_result(&mut coverage, self.startable())
     }
 
     fn progress(&self) -> String {
@@ -150,7 +159,7 @@ impl Work for Exploration<'_> {
         if self.should_stop() || lock(&self.failure).is_some() {
             return None;
         } else if let Some(sequence) = &self.sequence {
-            return lock(sequence).start_next(Instant::now() >= self.soft_deadline);
+            return lock(sequence).start_next(self.startable());
         }
         let job = self.take(None).or_else(|| {
             let id = lock(&self.deferred).pop()?;

@@ -387,12 +387,17 @@ impl Search<'_> {
             Ok(mut baseline) => {
                 baseline.can_coexist = can_coexist;
                 baseline.fixed_port = fixed_port(self.context.test, &runs);
-                // In their private networks, both runs could have the port.
-                if let Some(port) = baseline.fixed_port.filter(|_| self.context.is_self_contained())
+                // Both runs could have the port in their private networks, or one after the other.
+                if let Some(port) =
+                    baseline.fixed_port.filter(|_| self.context.clock.is_simulated())
                 {
                     let is_tolerant = self.tolerates_used_port(port, &runs[0])?;
                     baseline.can_coexist &= is_tolerant;
                     baseline.fixed_port.take_if(|_| is_tolerant);
+                    let may_share_network = !runs[1].observations.clock.disturbances.is_empty();
+                    if may_share_network && !is_tolerant {
+                        self.jobs = Jobs::ONE;
+                    }
                 }
                 if baseline.fixed_port.is_some() {
                     let step = instance_conflict(self.context.test, baseline.fixed_port);

@@ -28,6 +28,14 @@ impl From<Job> for Batch {
     }
 }
 
+/// The trials for which there is still time.
+#[derive(Clone, Copy)]
+pub enum Startable {
+    All,
+    Essential,
+    None,
+}
+
 enum Stage {
     Waiting,
     Running,
@@ -42,6 +50,14 @@ struct Slot {
 impl Slot {
     fn is_essential(&self) -> bool {
         self.batch.jobs[0].case.is_essential
+    }
+
+    fn may_start(&self, startable: Startable) -> bool {
+        match startable {
+            Startable::All => true,
+            Startable::Essential => self.is_essential(),
+            Startable::None => false,
+        }
     }
 
     /// The essential cases that a trial has left over keep their place in the plan.
@@ -109,9 +125,9 @@ impl Sequence {
         self.slots.make_contiguous().sort_by_key(Slot::priority);
     }
 
-    pub fn start_next(&mut self, only_essential: bool) -> Option<Batch> {
+    pub fn start_next(&mut self, startable: Startable) -> Option<Batch> {
         let mut waiting = self.slots.iter_mut().filter(|slot| matches!(slot.stage, Stage::Waiting));
-        let slot = waiting.find(|slot| !only_essential || slot.is_essential())?;
+        let slot = waiting.find(|slot| slot.may_start(startable))?;
         slot.stage = Stage::Running;
         Some(slot.batch.clone())
     }
@@ -124,12 +140,16 @@ impl Sequence {
         }
     }
 
-    /// Returns the next trial to count. After the time is up, it passes those that never started.
-    pub fn next_result(&mut self, coverage: &mut Coverage, is_cut_short: bool) -> Option<Finished> {
+    /// Returns the next trial to count. It passes over those that will never start.
+    pub fn next_result(
+        &mut self,
+        coverage: &mut Coverage,
+        startable: Startable,
+    ) -> Option<Finished> {
         let position = self
             .slots
             .iter()
-            .position(|slot| !is_cut_short || !matches!(slot.stage, Stage::Waiting))?;
+            .position(|slot| slot.may_start(startable) || !matches!(slot.stage, Stage::Waiting))?;
         let Stage::Ended(_) = self.slots[position].stage else { return None };
         let slot = self.slots.remove(position)?;
         slot.release(coverage);
@@ -162,12 +182,12 @@ mod tests {
         let mut counted = Vec::new();
         loop {
             sequence.fill(coverage);
-            if let Some(trial) = sequence.next_result(coverage, false) {
+            if let Some(trial) = sequence.next_result(coverage, Startable::All) {
                 let case = trial.rounds[0].job.id;
                 coverage.entries[case].status = Status::Passed;
                 counted.push([trial.id, case]);
             } else if running.len() < jobs
-                && let Some(batch) = sequence.start_next(false)
+                && let Some(batch) = sequence.start_next(Startable::All)
             {
                 running.push(batch);
             } else if let Some(Batch { index, jobs }) = running.pop() {

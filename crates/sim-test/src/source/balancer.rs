@@ -37,8 +37,7 @@ impl Framing for Targets {
         drop(targets);
         let server = link.connect(&address)?;
         thread::scope(|scope| {
-            thread::Builder::new()
-                .spawn_scoped(scope, link.clock.track(|| relay(&server, &link.client)))?;
+            thread::Builder::new().spawn_scoped(scope, || relay(&server, &link.client))?;
             relay(&link.client, &server);
             Ok(())
         })

@@ -68,10 +68,10 @@ impl Request {
         let (sender, progress) = mpsc::channel();
         let target = server.clone();
         let thread_clock = clock.clone();
-        thread::spawn(clock.track(move || {
+        thread::spawn(move || {
             let outcome = call(&target, connector, &bytes, &thread_clock, &sender);
             let _ = sender.send(Progress::Done { outcome, _hold: thread_clock.hold() });
-        }));
+        });
         let to = server.instance.clone();
         Request { to, deadline: now + TIMEOUT, has_timed_out: false, stream: None, progress }
     }

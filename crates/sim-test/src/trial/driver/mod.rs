@@ -120,7 +120,7 @@ pub fn drive(
     let clock = context.new_clock()?;
     let inputs = context.inputs.clone().with_partitions(purpose.partitions());
     let context = &Context { inputs: &inputs, ..*context };
-    let sockets = SocketThread::start(&clock).map_err(|source| ClusterError::Runtime { source })?;
+    let sockets = SocketThread::start().map_err(|source| ClusterError::Runtime { source })?;
     let _runtime = sockets.enter();
     let occupy = |port: &u16| TcpListener::bind((Ipv4Addr::UNSPECIFIED, *port));
     let _listeners = Vec::from_iter(context.occupied_ports.iter().map(occupy));

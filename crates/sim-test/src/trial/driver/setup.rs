@@ -162,7 +162,7 @@ pub fn run_setup(context: &Context<'_>, progress: &dyn Fn(&str)) -> Result<Setup
     let Context { test, inputs, clock, .. } = *context;
     with_tls_restart(test, || {
         loop {
-            let sockets = SocketThread::start(&Clock::real());
+            let sockets = SocketThread::start();
             let sockets = sockets.map_err(|source| ClusterError::Runtime { source })?;
             let _runtime = sockets.enter();
             let root = context.workspace.directory.join("setup");
