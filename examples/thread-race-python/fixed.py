@@ -1,0 +1,59 @@
+"""Gets a quote for each order on two threads, and sends the quotes of each poll together.
+
+Fix: a worker holds a lock from reading the pending list until it has replaced it.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import random
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer
+
+servers = os.environ["KAFKA_BOOTSTRAP_SERVERS"]
+# With several requests in flight, librdkafka can lose the first batch for a partition.
+producer = Producer({"bootstrap.servers": servers, "enable.idempotence": True, "max.in.flight": 1})
+consumer = Consumer(
+    {
+        "bootstrap.servers": servers,
+        "group.id": "quotes",
+        "auto.offset.reset": "earliest",
+        "enable.auto.commit": False,
+    }
+)
+pending: list[str] = []
+lock = threading.Lock()
+
+
+def on_delivery(error: KafkaError | None, _message: Message) -> None:
+    if error:
+        raise KafkaException(error)
+
+
+def handle(message: Message) -> None:
+    global pending
+    if message.error():
+        raise KafkaException(message.error())
+    order = json.loads(message.value() or b"")
+    time.sleep(random.uniform(0.01, 0.2))  # Stands in for a call to the carrier.
+    with lock:
+        quotes = [*pending, json.dumps({"order": order["id"]})]
+        print(f"{len(quotes)} quotes are pending", flush=True)
+        pending = quotes
+
+
+workers = ThreadPoolExecutor(2)
+consumer.subscribe(["orders"])
+while True:
+    if not (messages := consumer.consume(20, timeout=0.1)):
+        continue
+    list(workers.map(handle, messages))
+    for quote in pending:
+        producer.produce("quotes", quote, on_delivery=on_delivery)
+    producer.flush()
+    pending = []
+    consumer.commit(asynchronous=False)
