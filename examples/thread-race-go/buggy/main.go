@@ -20,7 +20,8 @@ var pending []*kgo.Record
 
 func handle(order *kgo.Record) {
 	time.Sleep(rand.N(200 * time.Millisecond)) // Stands in for a call to the carrier.
-	quotes := append(pending, kgo.StringRecord(fmt.Sprintf(`{"order":%s}`, order.Value)))
+	quote := fmt.Appendf(nil, `{"order":%s}`, order.Value)
+	quotes := append(pending, kgo.KeySliceRecord(order.Key, quote))
 	log.Printf("%d quotes are pending", len(quotes))
 	pending = quotes
 }
