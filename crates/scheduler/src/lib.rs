@@ -46,6 +46,8 @@ pub struct Settings {
     pub uses_host_network: bool,
     /// See [`seedlog_clock::next_copy_number`].
     pub copy_number: usize,
+    /// A directory that should have the same path in every run. See [`Controller::fixed_path`].
+    pub directory: Option<PathBuf>,
     /// A file that gets a line for each system call of a command.
     pub log: Option<PathBuf>,
 }

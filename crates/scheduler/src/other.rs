@@ -26,6 +26,10 @@ impl Controller {
         match *self {}
     }
 
+    pub const fn fixed_path(&self) -> Option<&std::path::Path> {
+        match *self {}
+    }
+
     pub const fn is_aborted(&self) -> bool {
         match *self {}
     }

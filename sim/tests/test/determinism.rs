@@ -49,7 +49,7 @@ fn a_failing_trial_repeats_exactly_until_the_application_changes() {
         fs::write(directory.join("service.py"), SERVICE.replace(old, new)).expect("it is writable");
     };
     change("producer.flush()", "print(time.time(), orders); producer.flush()");
-    expect(run(directory, &exact), 1, "the trial is the recorded one");
+    expect(run(directory, &exact), 1, "never reached invoices");
     change("sys.argv[1]", "'exits'");
     expect(run(directory, &exact), 3, "the first difference is");
     expect(run(directory, &["test", "test.toml", "--exact"]), 2, "--exact needs --replay");

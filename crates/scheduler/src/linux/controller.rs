@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant, SystemTime};
@@ -43,6 +43,7 @@ pub struct Controller {
     channel: UnixStream,
     is_aborted: Arc<SharedFlag>,
     copy_number: usize,
+    fixed_path: Option<&'static Path>,
     /// Each clone is a hold.
     holds: Arc<()>,
     server_requests: Mutex<Vec<ServerRequest>>,
@@ -54,11 +55,13 @@ impl Controller {
         channel: UnixStream,
         is_aborted: Arc<SharedFlag>,
         copy_number: usize,
+        fixed_path: Option<&'static Path>,
     ) -> &'static Controller {
         let controller = CONTROLLER.get_or_init(|| Controller {
             channel,
             is_aborted,
             copy_number,
+            fixed_path,
             holds: Arc::default(),
             server_requests: Mutex::default(),
             observers: Mutex::default(),
@@ -92,6 +95,11 @@ impl Controller {
     /// runs and no time passes.
     pub const fn channel(&self) -> &UnixStream {
         &self.channel
+    }
+
+    /// Returns where this run sees the directory of its settings, if it could be mounted.
+    pub const fn fixed_path(&self) -> Option<&Path> {
+        self.fixed_path
     }
 
     /// Returns whether the parent process has called [`Running::abort`](super::Running::abort).

@@ -11,7 +11,6 @@ const SECCOMP_IOCTL: u32 = 0x2100;
 
 /// These are frequent, never wait, and depend on neither time nor chance.
 const UNTRACED: &[i64] = &[
-    libc::SYS_mmap,
     libc::SYS_munmap,
     libc::SYS_mprotect,
     libc::SYS_mremap,
@@ -70,6 +69,7 @@ pub fn build() -> Vec<sock_filter> {
         .when(BPF_JSET, libc::WNOHANG.cast_unsigned(), &[allow()])
         .then(stop());
     let mut program = Program::for_native_calls(absent)
+        .on_call(libc::SYS_mmap, &stop_if(3, BPF_JSET, &[libc::MAP_STACK]))
         .on_call(libc::SYS_openat, &stop_if(2, BPF_JSET, &[WRITING]))
         .on_call(numbers::OPEN, &stop_if(1, BPF_JSET, &[WRITING]))
         .on_call(libc::SYS_fcntl, &stop_if(1, BPF_JEQ, &[libc::F_SETLKW, libc::F_OFD_SETLKW]))

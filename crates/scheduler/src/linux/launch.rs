@@ -213,8 +213,14 @@ impl Launch<'_> {
             for _ in 0..self.settings.seed % MAX_SKIPPED_IDS {
                 let _ = std::thread::spawn(|| {}).join();
             }
+            let fixed_path = namespaces.as_ref().and_then(|namespaces| namespaces.fixed_path);
             let copy_number = self.settings.copy_number;
-            (self.work)(Controller::install(channel, self.is_aborted.clone(), copy_number));
+            (self.work)(Controller::install(
+                channel,
+                self.is_aborted.clone(),
+                copy_number,
+                fixed_path,
+            ));
         })?;
         let mut tracer = Tracer::new(self.settings, harness, channel_number, namespaces)?;
         if let Some(reason) = NAMESPACE_FAILURE.get().cloned() {

@@ -148,8 +148,10 @@ impl Tracer {
         let patch = PATCH.as_ref().ok_or(io::ErrorKind::Unsupported)?;
         let vdso = patch.locate(id)?;
         patch.apply(&vdso, &memory)?;
-        // Servers read the counter too often, and only for statistics.
-        let mode = if class == Class::Server { libc::PR_TSC_ENABLE } else { libc::PR_TSC_SIGSEGV };
+        // They read it very often, with SIGSEGV blocked, and only for statistics.
+        let is_mysql = class == Class::Server
+            && ["mysqld", "mariadbd"].contains(&procfs::program(id).as_str());
+        let mode = if is_mysql { libc::PR_TSC_ENABLE } else { libc::PR_TSC_SIGSEGV };
         let mut has_set_mode = false;
         let page = thread.tracee.before_program(vdso.stub + STUB_CALL, |tracee| {
             has_set_mode =

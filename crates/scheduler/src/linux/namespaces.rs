@@ -1,9 +1,10 @@
-//! The namespaces that give every run the same process IDs and ports.
+//! The namespaces that give every run the same process IDs, ports and paths.
 //!
 //! They do not isolate anything. The files, the user and the machine's addresses stay the same.
 
 use std::ffi::CString;
 use std::net::{Ipv4Addr, UdpSocket};
+use std::path::Path;
 use std::{fs, io};
 
 use nix::unistd::{User, getegid, geteuid};
@@ -23,7 +24,11 @@ const TCP_SETTINGS: [[&str; 2]; 6] = [
     ["tcp_max_tw_buckets", "0"],
 ];
 
+/// Most systems have one of these as an empty directory, so a mount there hides nothing.
+const MOUNT_POINTS: [&str; 4] = ["/media", "/srv", "/mnt", "/dev/mqueue"];
+
 pub struct Namespaces {
+    pub fixed_path: Option<&'static Path>,
     /// It exists exactly if the network is private.
     pub dns: Option<Relay>,
     /// Where every JVM of this user keeps a file that is named by its process ID.
@@ -51,6 +56,15 @@ fn configure_network(addresses: &[Ipv4Addr]) -> io::Result<()> {
         let _ = fs::write(format!("/proc/sys/net/ipv4/{name}"), value);
     }
     Ok(())
+}
+
+fn mount_at_fixed_path(directory: &Path) -> Option<&'static Path> {
+    let is_empty = |path: &&str| fs::read_dir(path).is_ok_and(|mut all| all.next().is_none());
+    let target =
+        MOUNT_POINTS.into_iter().filter(|path| !Path::new(path).is_symlink()).find(is_empty)?;
+    let source = CString::new(directory.as_os_str().as_encoded_bytes()).ok()?;
+    sys::mount(&source, &CString::new(target).ok()?, libc::MS_BIND, c"").ok()?;
+    Some(Path::new(target))
 }
 
 impl Namespaces {
@@ -83,6 +97,7 @@ impl Namespaces {
             dns = Some(Relay::new(upstream, &name_servers)?);
         }
         Ok(Namespaces {
+            fixed_path: settings.directory.as_deref().and_then(mount_at_fixed_path),
             dns,
             java_directory: user_name.map(|name| format!("/tmp/hsperfdata_{name}")),
         })

@@ -46,6 +46,8 @@ pub struct Process {
     pub vfork_parent: Option<i32>,
     /// The CPU time that it has been told.
     pub cpu_time: Nanos,
+    /// The total size of the stacks that it has mapped.
+    pub stack_bytes: u64,
 }
 
 impl Process {
@@ -63,6 +65,7 @@ impl Process {
             has_spun: false,
             vfork_parent: None,
             cpu_time: 0,
+            stack_bytes: 0,
         })
     }
 }

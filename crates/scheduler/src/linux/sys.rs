@@ -110,6 +110,7 @@ pub fn unshare(flags: c_int) -> io::Result<()> {
     check(unsafe { libc::unshare(flags) }).map(drop)
 }
 
+/// `kind` is a file system, or the source of a bind mount.
 pub fn mount(kind: &CStr, target: &CStr, flags: c_ulong, options: &CStr) -> io::Result<()> {
     let kind = kind.as_ptr();
     // SAFETY: The kernel only reads the strings.

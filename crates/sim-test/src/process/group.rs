@@ -16,6 +16,7 @@ use nix::unistd::Pid;
 use seedlog_clock::{Child, Clock};
 
 use super::descendants::{self, Process, ProcessTag, Spawned};
+use super::parent::is_private_path;
 use super::{Log, Workspace, lock};
 use crate::secrets::Secrets;
 
@@ -193,7 +194,7 @@ impl<'a> Group<'a> {
         let directory = &self.workspace.directory;
         let directory = directory.canonicalize().unwrap_or_else(|_| directory.clone());
         let mut files = descendants::written_files(&self.processes());
-        files.retain(|file| !file.starts_with(&directory));
+        files.retain(|file| !file.starts_with(&directory) && !is_private_path(file));
         files
     }
 

@@ -74,6 +74,8 @@ rm -rf "$1" || { sleep 1; chmod -R u+rwx "$1"; rm -rf "$1"; }"#;
 /// The time limit of a command that sends or reads data.
 pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// These say only how `sim` was started, which should not change a trial.
+const SHELL_STATE: [&str; 3] = ["_", "OLDPWD", "SHLVL"];
 /// The most that a check may print.
 const MAX_STDOUT: usize = 64 << 20;
 
@@ -255,6 +257,9 @@ impl Workspace {
         }
         command.args(&words[1..]).current_dir(launch.directory).process_group(0);
         command.stdin(Stdio::null()).env("PYTHONUNBUFFERED", "1");
+        for name in SHELL_STATE.into_iter().chain([parent::LOG_VARIABLE]) {
+            command.env_remove(name);
+        }
         if test.dumps_threads {
             dump::prepare(&mut command);
         }

@@ -5,7 +5,7 @@
 
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use seedlog::time::Timestamp;
@@ -14,6 +14,8 @@ use seedlog_sim_live::server::wall_clock;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+/// Names a directory that gets the system calls of each trial.
+pub const LOG_VARIABLE: &str = "SEEDLOG_SCHEDULER_LOG";
 pub const QUERY: u8 = b'?';
 /// The kind of the messages about the trial itself.
 pub const REPORT: u8 = b'!';
@@ -32,6 +34,11 @@ pub enum Query {
 /// Returns the time near which a value counts as read from a clock. No trial moves it.
 pub fn present() -> Timestamp {
     START_TIME.get().copied().unwrap_or_else(wall_clock)
+}
+
+/// Returns whether a path is in the directory that only this trial sees.
+pub fn is_private_path(path: &Path) -> bool {
+    controller().and_then(|it| it.fixed_path()).is_some_and(|directory| path.starts_with(directory))
 }
 
 pub fn frame(value: &impl Serialize) -> Vec<u8> {

@@ -7,6 +7,7 @@ use seedlog_stores::{POSTGRES, PRODUCTS, Product};
 
 use super::addresses::{Endpoint, Host};
 use super::descendants::{Listener, tcp_listener, unix_listener};
+use super::parent::is_private_path;
 use super::refusal::{Client, UserServer, kind_of};
 use super::{Peer, UserPostgres, Workspace, inherited_variables};
 use crate::history::{DirectServer, HostPort};
@@ -199,7 +200,7 @@ impl Policy {
     fn unix_server(&self, path: &Path) -> Option<String> {
         let is_absent = path.is_absolute() && !path.exists();
         let is_of_libc = path.ends_with("nscd/socket") || is_log_socket(path);
-        if is_absent || is_of_libc || path.starts_with(&self.workspace) {
+        if is_absent || is_of_libc || path.starts_with(&self.workspace) || is_private_path(path) {
             return None;
         }
         let program = match unix_listener(path) {

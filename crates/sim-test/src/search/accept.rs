@@ -85,6 +85,10 @@ fn has_other_callers(log: &TrialLog<'_>, input: usize, call: &Call) -> bool {
     callers.is_some_and(|(of_call, of_input)| of_call != of_input)
 }
 
+fn connection_to(dependency: &str) -> String {
+    format!("connect to {dependency}")
+}
+
 fn qualified(operation: &str, dependency: &str) -> String {
     format!("{operation} of {dependency}")
 }
@@ -106,11 +110,10 @@ fn has_name(call: &Call, name: &str) -> bool {
 }
 
 /// Returns the call that has failed for an input, or else the one at which a fault has fired.
-pub fn failed_call(
+fn likeliest_call(
     trial: &Finished,
     log: &TrialLog<'_>,
     input: usize,
-    cause: Cause,
     faults: &[Fault],
 ) -> Option<String> {
     let points = main_fault(faults).into_iter().chain(faults);
@@ -129,13 +132,10 @@ pub fn failed_call(
     // An outage begins at one call, and then fails the others too.
     let has_outage = faults.iter().any(|fault| fault.action.class() == Class::Outages);
     let history = &trial.history;
-    let has_no_evidence = cause == Cause::Unknown
-        && log.callers_for(input).is_none()
-        && history.calls_of(input).all(|call| call.failure.is_none());
     Some(match failures.first() {
         // Without a connection, the test does not see which call the application has tried.
-        Some(other) if has_outage && (has_no_evidence || has_other_callers(log, input, other)) => {
-            format!("connect to {}", other.operation.dependency)
+        Some(other) if has_outage && has_other_callers(log, input, other) => {
+            connection_to(&other.operation.dependency)
         }
         Some(other) if has_outage && hit.is_none() => {
             name_call(history, &other.operation.to_string(), &other.operation.dependency)
@@ -145,6 +145,26 @@ pub fn failed_call(
             name_call(history, &point.operation, &point.dependency)
         }
     })
+}
+
+/// Returns the call that an entry must name. In an outage, nothing links a loss without a cause, a
+/// stack trace or a failed call of its own to the call at which the outage began.
+pub fn failed_call(
+    trial: &Finished,
+    log: &TrialLog<'_>,
+    input: usize,
+    cause: Cause,
+    faults: &[Fault],
+) -> Option<String> {
+    let mut outages = faults.iter().filter(|fault| fault.action.class() == Class::Outages);
+    if let Some(point) = outages.find_map(|fault| fault.call.as_ref())
+        && cause == Cause::Unknown
+        && log.callers_for(input).is_none()
+        && trial.history.calls_of(input).all(|call| call.failure.is_none())
+    {
+        return Some(connection_to(&point.dependency));
+    }
+    likeliest_call(trial, log, input, faults)
 }
 
 impl Acceptance {
@@ -172,7 +192,7 @@ impl Acceptance {
         };
         let points = Vec::from_iter(affected.iter().map(|affected| FailurePoint {
             place: log.place_for(affected.input),
-            call: failed_call(trial, &log, affected.input, affected.cause, &faults_at(affected.at)),
+            call: likeliest_call(trial, &log, affected.input, &faults_at(affected.at)),
         }));
         let all = affected.iter().zip(&points);
         for (affected, FailurePoint { place, call }) in all.clone() {
@@ -192,8 +212,9 @@ impl Acceptance {
                 && successes.any(|own| call.as_ref().is_some_and(|call| has_name(own, call)));
             let borrowed = alike.find_map(|(_, point)| point.place.clone());
             let place = place.clone().or(borrowed.filter(|_| !is_unrelated));
-            let point = FailurePoint { place, call: call.clone() };
             let faults = faults_at(affected.at);
+            let call = failed_call(trial, &log, affected.input, affected.cause, &faults);
+            let point = FailurePoint { place, call };
             let is_match = |entry: &Accepted| {
                 entry.applies_to(kind, &faults) && entry.matches(affected, &point)
             };

@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
 use seedlog::time::{Timestamp, millis};
+use seedlog_logins::Tls;
 use seedlog_scheduler::{Controller, Error, ForkBlocker, Running, Settings};
 use serde::{Deserialize, Serialize};
 
@@ -22,13 +23,11 @@ use super::record::{Finished, State};
 use crate::clock::Conditions;
 use crate::history::ObservationLog;
 use crate::inputs::generate;
-use crate::process::parent::{self, QUERY, Query, REPORT, frame, read_frame};
+use crate::process::parent::{self, LOG_VARIABLE, QUERY, Query, REPORT, frame, read_frame};
 use crate::process::{Peer, lock, port, tcp_listener, unix_listener};
 use crate::queries::Columns;
 use crate::transcript::Transcript;
 
-/// Names a directory that gets the system calls of each trial.
-const LOG_VARIABLE: &str = "SEEDLOG_SCHEDULER_LOG";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A trial is killed if it takes this long to end after an abort.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -122,14 +121,18 @@ impl Fork<'_> {
             settings.start_time = if is_second_run { now + STAGGER } else { now };
             // An outside server may still have the random IDs of an earlier trial.
             settings.entropy_salt = now.as_nanos().try_into().unwrap_or(u64::MAX);
+            return settings;
         } else if is_second_run {
             settings.start_time += LONG_STAGGER;
         }
+        settings.directory = Some(self.root.into());
         settings
     }
 
     /// Is like [`drive`], but returns the log of the history.
     pub fn run(&self) -> Result<Option<Finished<ObservationLog>>, Fatal> {
+        std::fs::create_dir_all(self.root)
+            .map_err(|source| Fatal::Directory { path: self.root.into(), source })?;
         let reserved_ports = port::reserve();
         let settings = &self.settings();
         let work = |scheduler: &'static Controller| {
@@ -178,7 +181,16 @@ impl Fork<'_> {
         };
         // Another trial may have changed it between the choice of the settings and the fork.
         shared.uses_host.store(settings.uses_host_network, Ordering::Relaxed);
-        let result = drive(self.context, self.purpose.clone(), &caller, self.root);
+        let mut test = test.clone();
+        // Its key then comes from the seed. The setup may have stored the certificate of the test.
+        if !settings.uses_host_network && !test.options.has_setup() && test.tls.is_used() {
+            test.tls = Tls::default();
+            test.tls.set_used();
+        }
+        let context = &Context { test: &test, ..*self.context };
+        let root = scheduler.fixed_path().map_or(self.root.into(), |path| path.join("seedlog"));
+        let result =
+            drive(context, self.purpose.clone(), &caller, &root, context.recording(self.root));
         send_warnings();
         let ending = Report::End(Box::new(Ending {
             result: result

@@ -63,7 +63,7 @@ fn attempt(
             Some(finished)
         })
     } else {
-        driver::drive(context, purpose.clone(), caller, root)
+        driver::drive(context, purpose.clone(), caller, root, context.recording(root))
     };
     let _ = seedlog_image::remove(root);
     // The next trial needs the same ports.

@@ -159,6 +159,7 @@ impl Tracer {
                 self.wait_for_signal(id, call)
             }
             libc::SYS_bind => self.bind(id, call),
+            libc::SYS_connect if self.delays_send(id) => Ok(Outcome::Wait),
             libc::SYS_connect => self.connect(id, call),
             libc::SYS_setsockopt => Ok(self.set_socket_option(id, call)),
             libc::SYS_getrandom => self.read_entropy(id, call.arguments[0], call.arguments[1]),
@@ -196,6 +197,7 @@ impl Tracer {
             libc::SYS_times | libc::SYS_getrusage | libc::SYS_sysinfo => self.read_usage(id, call),
             libc::SYS_sched_getaffinity | libc::SYS_getcpu => self.describe_cpus(id, call),
             libc::SYS_sched_setaffinity => Ok(SUCCESS),
+            libc::SYS_mmap => self.map_stack(id, call),
             libc::SYS_utimensat => Ok(self.touch(id, call)),
             numbers::ALARM | libc::SYS_setitimer | libc::SYS_getitimer => self.use_alarm(id, call),
             libc::SYS_timer_create => self.create_posix_timer(id, call),

@@ -11,6 +11,7 @@ use super::{Handled, Outcome, SUCCESS, read_words, write_bytes};
 use crate::platform::clock;
 use crate::platform::state::Tracer;
 use crate::platform::sys::{from_size, to_size};
+use crate::platform::tracee::with_argument;
 use crate::policy::Work;
 
 /// With one CPU, runtimes would start fewer threads, and so hide races.
@@ -20,6 +21,8 @@ const CPU_TICK: Nanos = 10 * MICROSECOND;
 /// The unit of `times`.
 const CLOCK_TICK: Nanos = 10 * MILLISECOND;
 const MAX_ENTROPY: u64 = 1 << 25;
+/// Stacks have a region of this size, which is as far below the first mappings of a program.
+const STACK_REGION: u64 = 1 << 36;
 const RESIDENT_PAGES: &str = "10000";
 
 /// Replaces the counters in `/proc/PID/stat`. The fields are numbered as in proc(5).
@@ -66,6 +69,17 @@ impl Tracer {
         let length = length.min(MAX_ENTROPY);
         write_bytes(&self.memory(id), address, &self.thread(id).entropy.bytes(to_size(length)))?;
         Ok(Outcome::Return(length.cast_signed()))
+    }
+
+    /// Suggests an address that does not depend on the other memory. The address of a thread is its
+    /// `pthread_t`, from which librdkafka derives its random numbers.
+    pub(super) fn map_stack(&mut self, id: i32, call: Call) -> Handled {
+        let [0, length, ..] = call.arguments else { return Ok(Outcome::Run) };
+        let process = self.process_of(id);
+        let start = (process.inherited.page / STACK_REGION).saturating_sub(2) * STACK_REGION;
+        let address = start + process.stack_bytes % STACK_REGION;
+        process.stack_bytes = process.stack_bytes.wrapping_add(length);
+        self.thread(id).tracee.execute(with_argument(call, 0, address)).map(Outcome::Return)
     }
 
     pub(super) fn read_usage(&mut self, id: i32, call: Call) -> Handled {

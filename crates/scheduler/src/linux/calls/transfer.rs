@@ -171,6 +171,12 @@ impl Tracer {
         }
     }
 
+    /// Returns whether a thread now waits before it sends or connects.
+    pub(super) fn delays_send(&mut self, id: i32) -> bool {
+        !std::mem::replace(&mut self.thread(id).progress.is_charged, true)
+            && self.policy.charge(id, Work::Send)
+    }
+
     pub(super) fn write(&mut self, id: i32, call: Call) -> Handled {
         if self.leads_to_parent(id, call.int(0)) {
             return Ok(Outcome::Run);
@@ -181,10 +187,7 @@ impl Tracer {
             self.file_times.insert(file_id, self.wall_time());
             return Ok(Outcome::Run);
         };
-        if kind == Kind::Socket
-            && !std::mem::replace(&mut self.thread(id).progress.is_charged, true)
-            && self.policy.charge(id, Work::Send)
-        {
+        if kind == Kind::Socket && self.delays_send(id) {
             return Ok(Outcome::Wait);
         }
         let memory = self.memory(id);

@@ -135,7 +135,11 @@ fn trial() -> Table {
     let description = "One trial of a replay file. `sim test` writes this table after a failure.";
     Table::new("[test.trial]", description)
         .key("seed", integer(), "It decides the order of threads, and their random numbers.")
-        .key("digest", string(), "A hash of what the test observed.")
+        .key(
+            "digest",
+            json!({ "type": "string", "examples": ["37565e09796fcf3f"] }),
+            "A hash of what the test observed.",
+        )
         .key("checkpoints", string(), "Short hashes that locate the first difference.")
         .key("from-search", boolean(), "Whether it has the shorter waits of a search.")
         .key("repeats-loss", boolean(), "Whether it ends early at a loss that is already known.")

@@ -97,6 +97,7 @@ fn each_table_has_exactly_the_keys_that_the_parser_accepts() {
         ("test.route", keys_of::<Route>(&[])),
         ("test.setup", keys_of_setup()),
         ("test.step", keys_of::<StepTable>(&[])),
+        ("test.trial", keys_of::<crate::spec::RecordedTrial>(&[])),
         ("test.topic", keys_of::<Format>(&[])),
     ]);
     let tables = &test_file_schema()["definitions"];
@@ -119,7 +120,7 @@ fn the_top_level_has_the_keys_of_a_scenario() {
 fn samples(root: &Value, schema: &Value) -> Vec<Value> {
     if let Some(target) = schema["$ref"].as_str() {
         return samples(root, root.pointer(&target[1..]).unwrap());
-    } else if let Some(values) = schema["enum"].as_array() {
+    } else if let Some(values) = schema["enum"].as_array().or(schema["examples"].as_array()) {
         return values.clone();
     } else if schema["properties"].is_object() {
         return table_samples(root, schema);

@@ -20,6 +20,7 @@ use crate::dependency::Proxies;
 use crate::files::{self, Root};
 use crate::history::{ErrorCounts, History, WrittenFile};
 use crate::instance::Instance;
+use crate::process::parent::is_private_path;
 use crate::process::{Client, Gate, Group, InputErrors, Log, Parameters, lock, port};
 use crate::trial::error::{Fatal, Stall};
 use crate::trial::machine::{Event, Port, Probe};
@@ -359,8 +360,9 @@ impl<'a> Instances<'a> {
     fn written_files(&mut self) -> BTreeMap<String, WrittenFile> {
         let Context { test, inputs, workspace, .. } = *self.context;
         let paths = self.written_paths();
-        let shared =
-            paths.iter().filter(|path| !path.starts_with(&workspace.directory) && path.is_file());
+        let shared = paths.iter().filter(|path| {
+            !path.starts_with(&workspace.directory) && !is_private_path(path) && path.is_file()
+        });
         self.observations.files.extend(shared.cloned());
         let mut roots = Vec::from_iter(self.containers.roots());
         roots.extend([

@@ -116,6 +116,7 @@ pub fn drive(
     purpose: Purpose<'_>,
     caller: &Caller<'_>,
     root: &Path,
+    recording: Option<PathBuf>,
 ) -> Result<Option<Finished>, Fatal> {
     let clock = context.new_clock()?;
     let inputs = context.inputs.clone().with_partitions(purpose.partitions());
@@ -133,14 +134,8 @@ pub fn drive(
         clock: context.clock,
         acts_at_rest,
     };
-    let mut driver = Driver::new(
-        context,
-        caller,
-        clock,
-        Trial::new(setup, purpose),
-        root,
-        context.recording(root),
-    )?;
+    let mut driver =
+        Driver::new(context, caller, clock, Trial::new(setup, purpose), root, recording)?;
     let stop = driver.run().err();
     let lacks_host = driver.lacks_host();
     let starts_again =
