@@ -15,7 +15,7 @@ use seedlog_ptrace::time::{MILLISECOND, Nanos, to_duration};
 use seedlog_ptrace::writes::resolve;
 use socket2::SockRef;
 
-use super::{Handled, Outcome, SUCCESS, fail, read_bytes};
+use super::{Handled, Outcome, SUCCESS, fail, read_bytes, read_int};
 use crate::Disturbance;
 use crate::platform::protocol::Access;
 use crate::platform::state::{MAX_REPORTED, OutsideConnection, Tracer};
@@ -118,7 +118,9 @@ impl Tracer {
     }
 
     pub(super) fn set_socket_option(&mut self, id: i32, call: Call) -> Outcome {
+        let is_set = read_int(&self.memory(id), call.arguments[3]).is_ok_and(|value| value != 0);
         match [call.int(1), call.int(2)] {
+            [libc::IPPROTO_TCP, libc::TCP_NODELAY] if is_set => {}
             [libc::IPPROTO_TCP, libc::TCP_NODELAY | libc::TCP_CORK]
             | [libc::SOL_SOCKET, libc::SO_RCVBUF | libc::SO_SNDBUF] => return SUCCESS,
             // They would close a connection after real time.
