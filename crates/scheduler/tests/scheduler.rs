@@ -71,7 +71,7 @@ fn drive(controller: &Controller, script: &str) -> Run {
     let mut stdout = child.take_stdout().unwrap();
     let reader = thread::spawn(move || io::read_to_string(&mut stdout).unwrap());
     loop {
-        let idle = controller.idle();
+        let idle = controller.idle(false);
         if let Some(status) = child.try_wait().unwrap() {
             let output = if reader.is_finished() { reader.join().unwrap() } else { String::new() };
             return Run { is_success: status.success(), output, usage: controller.usage() };

@@ -118,12 +118,13 @@ impl Controller {
     }
 
     /// Lets the other threads run until all of them wait. That takes at most a millisecond of
-    /// simulated time. Returns `None` if no time may be skipped now.
-    pub fn idle(&self) -> Option<Idle> {
+    /// simulated time. Returns `None` if no time may be skipped now. An application at rest gets no
+    /// long delays.
+    pub fn idle(&self, is_resting: bool) -> Option<Idle> {
         let mut response = [[0; 8]; 2];
         loop {
             let interval = self.server_interval();
-            let values = [from_duration(interval).cast_unsigned(), 0];
+            let values = [from_duration(interval).cast_unsigned(), is_resting.into()];
             let length = call_tracer(protocol::AWAIT_IDLE, values, response.as_flattened_mut());
             if length == 0 || Arc::strong_count(&self.holds) > 1 {
                 return None;

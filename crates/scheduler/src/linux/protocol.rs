@@ -10,8 +10,9 @@ use serde::{Deserialize, Serialize};
 /// The filter stops at this call, and every seccomp profile allows it.
 pub const CALL: i64 = libc::SYS_sched_get_priority_max;
 
-/// Waits until all other threads do. The value is the interval of the servers' timeouts. The
-/// response is empty if no time may be skipped, and else has the two deadlines, or zeros.
+/// Waits until all other threads do. The values are the interval of the servers' timeouts, and
+/// whether the application is at rest. The response is empty if no time may be skipped, and else
+/// has the times until the two deadlines, or zeros.
 pub const AWAIT_IDLE: u64 = 0x5eed_0001;
 /// The value is the time to skip.
 pub const SKIP: u64 = 0x5eed_0002;

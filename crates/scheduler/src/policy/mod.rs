@@ -91,6 +91,8 @@ pub struct Policy {
     servers: BTreeSet<Entry>,
     /// The timeouts of servers expire at multiples of this.
     server_interval: Nanos,
+    /// Whether the application only polls, so that long delays would cost much and show nothing.
+    pub is_resting: bool,
 }
 
 pub const fn round_up(time: Nanos, unit: Nanos) -> Nanos {
@@ -108,6 +110,7 @@ impl Policy {
             timeouts: BTreeSet::new(),
             servers: BTreeSet::new(),
             server_interval: STEP,
+            is_resting: false,
         }
     }
 
@@ -207,7 +210,9 @@ impl Policy {
     /// Counts some work of the running thread. Returns whether that has delayed the thread.
     pub fn charge(&mut self, id: Id, work: Work) -> bool {
         let thread = self.threads.get_mut(&id);
-        let Some(delay) = thread.and_then(|thread| thread.workload.add(self.now, work)) else {
+        let Some(delay) =
+            thread.and_then(|thread| thread.workload.add(self.now, work, self.is_resting))
+        else {
             return false;
         };
         let queue =

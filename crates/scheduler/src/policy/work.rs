@@ -106,11 +106,14 @@ impl Workload {
         }
     }
 
-    pub fn add(&mut self, now: Nanos, work: Work) -> Option<Delay> {
+    pub fn add(&mut self, now: Nanos, work: Work, is_resting: bool) -> Option<Delay> {
         if self.class == Class::Harness {
             return None;
         } else if self.step != now {
             self.begin_step(now);
+        }
+        if is_resting {
+            self.long_delays = MAX_LONG_DELAYS;
         }
         let delay = match work {
             Work::Start => Some(draw_delay(&mut self.durations, MAX_START_STEPS)),

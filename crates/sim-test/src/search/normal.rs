@@ -52,6 +52,18 @@ pub(super) fn shared_files(runs: &[Finished]) -> Option<String> {
     Some(common.display().to_string())
 }
 
+/// Is like [`shared_files`], if each run has written one that no other has.
+fn randomly_named_files(runs: &[Finished]) -> Option<String> {
+    let has_own_file = |run: &Finished| {
+        let mut files = run.observations.files.iter();
+        files.any(|file| {
+            let writers = runs.iter().filter(|other| other.observations.files.contains(file));
+            writers.count() == 1 && may_have_state(&file.to_string_lossy())
+        })
+    };
+    shared_files(runs).filter(|_| runs.len() > 1 && runs.iter().all(has_own_file))
+}
+
 /// Returns the servers that every run has used without a proxy, if they were only sampled.
 fn other_servers(runs: &[Finished]) -> Vec<SocketAddr> {
     let peers = runs
@@ -136,6 +148,18 @@ impl Search<'_> {
     fn run_twice(&self) -> Result<Vec<Finished>, SearchError> {
         let Context { test, clock, .. } = *self.context;
         let mut runs = self.run_with_clock(clock, 2)?;
+        if let Some(path) = randomly_named_files(&runs)
+            && self.context.is_self_contained()
+        {
+            (self.console.line)(&format!(
+                "note: the application leaves files with changing names in {path}, so trials get \
+                 new random numbers and do not repeat; write them to {{dir}}"
+            ));
+            // These runs may have met the files that an earlier test left with the same seeds.
+            lock(&self.monitor.normal_runs).clear();
+            self.context.shared.use_host();
+            runs = self.run_with_clock(clock, 2)?;
+        }
         let is_decided = |run: &Finished| {
             lacks_server(run) || self.waits_long(run) || run.history.evaluations.violation.is_some()
         };

@@ -40,7 +40,8 @@ const LONG_STAGGER: Duration = Duration::from_secs(3 * 3_600 + 7 * 60 + 11);
 const STORE_VARIANTS: usize = 20;
 /// It is above the numbers of copies on the real clock, and gives all paths the same length.
 const FIRST_COPY: usize = 10_000_000;
-const USES_HOST: &str = "trials use the network and the current time of this machine";
+const USES_HOST: &str =
+    "trials use the network and the time of this machine, and new random numbers";
 
 #[derive(Deserialize, Serialize)]
 enum Report {

@@ -28,6 +28,7 @@ impl Tracer {
         match request {
             protocol::AWAIT_IDLE => {
                 self.policy.set_server_interval(first.cast_signed());
+                self.policy.is_resting = second != 0;
                 self.idle_limit = Some(round_up(self.now() + 1, MILLISECOND));
                 Ok(self.suspend(id))
             }

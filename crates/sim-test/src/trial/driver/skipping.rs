@@ -132,7 +132,7 @@ impl Driver<'_> {
             until = steps.deadline().into_iter().chain(soon).fold(until, Instant::min);
         }
         loop {
-            let idle = scheduler.idle();
+            let idle = scheduler.idle(until.since(started) > LONG_WAIT);
             let has_delivered = self.cluster.deliver();
             let mut firings = self.cluster.record(self.trial.history_mut());
             let now = self.cluster.now();
