@@ -22,6 +22,7 @@ mod name;
 mod options;
 mod schema;
 mod skip;
+mod start_time;
 mod steps;
 mod stores;
 #[cfg(test)]
@@ -34,7 +35,7 @@ mod waivers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Debug, Formatter};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use seedlog::config::suggestion;
@@ -190,6 +191,8 @@ pub struct Test {
     pub idle: Duration,
     /// Whether the trials repeat a loss that has already outlasted the long wait.
     pub(crate) repeats_loss: bool,
+    /// It is chosen at its first use.
+    start_time: Arc<OnceLock<Duration>>,
     /// Whether a trial ends at a hang, with a dump of the application's threads.
     pub(crate) dumps_threads: bool,
     pub(crate) sources: Arc<Sources>,
@@ -474,6 +477,7 @@ impl Test {
             kafka: None,
             tls: seedlog_logins::Tls::default(),
             repeats_loss: false,
+            start_time: Arc::default(),
             shard: Shard::new(0, 1),
             claims: claims::combine(&cluster.claims, claimed.changed.or(changed), &options.skip)?,
             classes: classes::parse(&options.faults)?,
@@ -523,13 +527,6 @@ impl Test {
         let options = SearchOptions { keep_going: false, reruns: None, ..self.options.clone() };
         let all = serde_json::json!([env!("CARGO_PKG_VERSION"), self.scenario, spec, options]);
         std::hash::BuildHasher::hash_one(&rustc_hash::FxBuildHasher, self.redact(&all.to_string()))
-    }
-
-    /// Returns the wall-clock time at which trials on the simulated clock start.
-    pub(crate) fn start_time(&self) -> Duration {
-        Duration::from_secs(
-            self.options.start_time.unwrap_or_else(trial::default_start_time).into(),
-        )
     }
 
     /// Returns whether no option says where the inputs go.

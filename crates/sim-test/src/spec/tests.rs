@@ -15,7 +15,7 @@ pub fn test_of(spec: Spec) -> Result<Test, String> {
     Test::with_options(None, spec, SearchOptions::default())
 }
 
-fn read(text: &str, spec: Spec) -> Result<Test, String> {
+pub fn read(text: &str, spec: Spec) -> Result<Test, String> {
     let workspace = Workspace::new(|| false).unwrap();
     let path = workspace.directory.join("a.toml");
     std::fs::write(&path, text).unwrap();

@@ -163,7 +163,10 @@ impl Search<'_> {
     /// Returns the conditions of the rerun with some index.
     fn conditions(&self, index: usize) -> Conditions {
         let test = self.context.test;
-        let seed = Seed::of_rerun(test.options.schedule_seed.unwrap_or(self.scope().seed), index);
+        let test_seed = test.options.schedule_seed.unwrap_or(self.scope().seed);
+        // The recorded trial was a rerun too, and a replay needs other seeds.
+        let recorded = test.options.trial.as_ref().map_or(0, |trial| trial.seed);
+        let seed = Seed::of_rerun(test_seed.wrapping_add(recorded.into()), index);
         Conditions { seed: seed.0, is_rerun: true, repeats_loss: test.repeats_loss }
     }
 

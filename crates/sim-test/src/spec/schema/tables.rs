@@ -49,7 +49,7 @@ fn test() -> Table {
             "start-time",
             integer(),
             "When trials on the simulated clock start, in seconds since 1970 [default: the next \
-             midnight in UTC].",
+             midnight in UTC, or the next minute if the data may have the current time].",
         )
         .key("trial", reference("test.trial"), "The trial that `--exact` repeats.")
         .key(
