@@ -467,6 +467,8 @@ fn may_be_exempt(name: &str) -> bool {
         "crates/clock/",
         "crates/image/",
         "crates/isolation/",
+        "crates/ptrace/",
+        "crates/scheduler/",
         "crates/sim-init/",
         "crates/logins/",
         "crates/postgres/src/",
@@ -500,7 +502,7 @@ fn only_command_lines_and_drivers_read_the_environment() {
 /// The crates with I/O that `seedlog-sim-judge` depends on, and what it may import from each. These
 /// items are data and pure functions.
 const PURE_IMPORTS: &[&str] = &[
-    "std::{borrow, cell, cmp, collections, fmt, hash, iter, mem, ops, ptr::eq, slice}",
+    "std::{borrow, cell, cmp, collections, fmt, hash, iter, mem, num, ops, ptr::eq, slice}",
     "std::{net::{IpAddr, SocketAddr}, path::PathBuf, sync::Arc, time::{Duration, UNIX_EPOCH}}",
     "clap::ValueEnum",
     "seedlog_schemas::decode_protobuf",

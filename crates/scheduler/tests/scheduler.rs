@@ -193,7 +193,9 @@ fn signals_end_processes_as_they_do_without_a_tracer() {
     let Some(_guard) = begin() else { return };
     let script = "exec 2>/dev/null
         for name in null_pointer fault_in_thread abort; do ./waits-dynamic $name; echo $?; done
-        for signal in 9 15; do ./waits-dynamic priority_lock & sleep 1; kill -$signal $!; wait $!; echo $?; done";
+        for signal in 9 15; do
+            ./waits-dynamic priority_lock & sleep 1; kill -$signal $!; wait $!; echo $?
+        done";
     assert_eq!(run(1, script).output, "139\n139\n134\n137\n143\n");
 }
 

@@ -16,7 +16,8 @@ use crate::tokens::is_text_field;
 /// A longer value is stored as its start and its hash.
 const MAX_VALUE: usize = 200;
 /// A time this close to the present comes from a clock, in some time zone. The present is the start
-/// of the test, so that a constant is classified in the same way however far a trial's clock is ahead.
+/// of the test, so that a constant is classified in the same way however far a trial's clock is
+/// ahead.
 const CLOCK_RANGE: u64 = 15 * 3_600_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]

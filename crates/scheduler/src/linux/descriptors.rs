@@ -57,7 +57,8 @@ pub fn drain(mut file: &File) {
 }
 
 impl Tracer {
-    /// Returns whether a descriptor connects the harness to the outside. The whole run waits for it.
+    /// Returns whether a descriptor connects the harness to the outside. The whole run waits for
+    /// it.
     pub fn leads_to_parent(&self, id: i32, number: RawFd) -> bool {
         self.threads[&id].process == self.harness
             && [self.channel, libc::STDOUT_FILENO, libc::STDERR_FILENO].contains(&number)

@@ -1,7 +1,8 @@
 //! Starts the three processes of a run, each a fork of the one before.
 //!
 //! The first creates the namespaces. The second is the tracer, and PID 1 in them. The third is the
-//! harness. Each is killed when its parent ends, and the end of the tracer kills all that it traces.
+//! harness. Each is killed when its parent ends, and the end of the tracer kills all that it
+//! traces.
 
 use std::fs;
 use std::io::{self, BufRead as _, BufReader, PipeReader, PipeWriter, Read as _, Write as _};

@@ -163,12 +163,13 @@ impl Search<'_> {
         let is_decided = |run: &Finished| {
             lacks_server(run) || self.waits_long(run) || run.history.evaluations.violation.is_some()
         };
+        let has_settled = runs.iter().any(|run| run.end == End::Settled);
         let needs_real_run = clock.is_simulated()
             && test.options.clock.is_none()
             && !test.options.exact
             && test.step_layout().wait <= test.idle
             && !runs.iter().any(is_decided)
-            && !matches!(&runs[..], [one, other] if (one.end == End::Settled || other.end == End::Settled) && self.differ(one, other));
+            && !(has_settled && matches!(&runs[..], [one, other] if self.differ(one, other)));
         if needs_real_run
             && let Some(real) = self.run_with_clock(ClockKind::Real, 1)?.pop()
             && let Some(simulated) = runs.pop_if(|simulated| self.contradicts(&real, simulated))

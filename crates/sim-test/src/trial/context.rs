@@ -101,7 +101,8 @@ impl<'a> Context<'a> {
         Ok(if self.may_trace { real_clock() } else { Clock::real() })
     }
 
-    /// Returns whether trials use nothing outside, and so can have a network and a time of their own.
+    /// Returns whether trials use nothing outside, and so can have a network and a time of their
+    /// own.
     pub fn is_self_contained(&self) -> bool {
         self.clock.is_simulated()
             && !self.shared.uses_host.load(Ordering::Relaxed)

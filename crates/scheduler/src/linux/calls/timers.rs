@@ -57,7 +57,10 @@ impl Tracer {
     }
 
     fn delete_closed_timer_files(&mut self) {
-        self.delete_timers_if(|timer| matches!(&timer.expiry, Expiry::Readable(pipe) if sys::is_ready(&pipe.writer, 0, 0)));
+        self.delete_timers_if(|timer| match &timer.expiry {
+            Expiry::Readable(pipe) => sys::is_ready(&pipe.writer, 0, 0),
+            _ => false,
+        });
     }
 
     fn setting_of(&self, timer: i32) -> Setting {

@@ -46,7 +46,8 @@ impl Search<'_> {
         false
     }
 
-    /// Adds reruns to some trials until a failure has repeated exactly, or they are enough to count.
+    /// Adds reruns to some trials until a failure has repeated exactly, or they are enough to
+    /// count.
     pub(super) fn complete_attempt(
         &self,
         baseline: &Baseline,

@@ -108,8 +108,8 @@ impl Search<'_> {
         }
         results.undecided.extend(all.iter().find_map(Series::undecided));
         if self.context.test.options.exact && !is_recorded_trial {
-            let reason = "the trial differs from the recorded one, and has no failure; to check a fix, \
-                          replay without --exact";
+            let reason = "the trial differs from the recorded one, and has no failure; to check a \
+                          fix, replay without --exact";
             results.undecided.insert(0, Undecided::new(ReasonId::TrialDiffers.with(reason)));
         }
         Ok(())
