@@ -5,7 +5,7 @@
     benchmarks/search.py finding --other OTHER/sim
 
 `essential` and `plan` test the fixed version of an example, and `finding` its buggy version. The
-builds take turns. Seedlog's share is the CPU time of the `sim` process, the stores' share is
+builds take turns. The total is exact. The shares of the `sim` processes and of the stores are
 sampled from /proc, and the application has the rest. Needs Linux and scripts/install-test-tools,
 and for Spring also `scripts/test-examples --prepare spring-avro`.
 
@@ -38,7 +38,7 @@ TOOLS = ROOT / "target/test-tools"
 STORES = ("postgres", "initdb", "redis-server", "mysqld", "mongod")
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 PR_SET_CHILD_SUBREAPER = 36
-SAMPLE_SECONDS = 0.25
+SAMPLE_SECONDS = 0.1
 JAVA = "java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xshare:auto"
 
 
@@ -110,6 +110,15 @@ def sample_stores(pid: int, seconds: dict[int, float]) -> None:
             sample_stores(child, seconds)
 
 
+def sample_forks(pid: int, seconds: dict[int, float]) -> None:
+    """Updates the CPU time of a process, and of its descendants with the same name."""
+    if process := read_process(pid):
+        seconds[pid] = process.seconds
+        for child in children(pid):
+            if (fork := read_process(child)) and fork.name == process.name:
+                sample_forks(child, seconds)
+
+
 def started_faults(progress: str, phase: str) -> int | None:
     """Returns the faults that a build without `--budget full` has begun, once a phase is over."""
     essential = re.search(r"of which (\d+) \w+ essential", progress)
@@ -142,6 +151,7 @@ def run(command: list[str], watched_phase: str | None) -> Result:
     terminal, stderr = pty.openpty()
     termios.tcsetwinsize(stderr, (24, 200))
     stores: dict[int, float] = defaultdict(float)
+    forks: dict[int, float] = {}
     progress = ""
     faults = None
     started = time.monotonic()
@@ -153,6 +163,7 @@ def run(command: list[str], watched_phase: str | None) -> Result:
         while not os.waitid(os.P_PID, sim.pid, os.WEXITED | os.WNOWAIT | os.WNOHANG):
             time.sleep(SAMPLE_SECONDS)
             sample_stores(sim.pid, stores)
+            sample_forks(sim.pid, forks)
             while select.select([terminal], [], [], 0)[0]:
                 progress += os.read(terminal, 1 << 16).decode(errors="replace")
             plan = re.search(r"planned: .* essential", progress)
@@ -160,13 +171,13 @@ def run(command: list[str], watched_phase: str | None) -> Result:
             if watched_phase and not faults and (faults := started_faults(progress, watched_phase)):
                 sim.send_signal(signal.SIGINT)
         wall = time.monotonic() - started
-        own = read_process(sim.pid)
+        sample_forks(sim.pid, forks)
         total = reap_all()
         output.seek(0)
         outcome = f"stopped, {faults} faults" if faults else describe(output.read())
     os.close(terminal)
     os.close(stderr)
-    return Result(own.seconds if own else 0, sum(stores.values()), total, wall, outcome)
+    return Result(sum(forks.values()), sum(stores.values()), total, wall, outcome)
 
 
 def measure(sim: str, name: str, phase: str, shard: str) -> Result:

@@ -59,7 +59,7 @@ impl Tracer {
     fn delete_closed_timer_files(&mut self) {
         self.delete_timers_if(|timer| match &timer.expiry {
             Expiry::Readable(pipe) => sys::is_ready(&pipe.writer, 0, 0),
-            _ => false,
+            Expiry::Nothing | Expiry::Signal { .. } => false,
         });
     }
 
