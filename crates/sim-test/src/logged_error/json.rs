@@ -8,13 +8,15 @@ pub type Object = Map<String, Value>;
 
 /// Monolog has its own numbers in `level`, so its `level_name` comes first.
 const LEVEL_KEYS: &str = "level_name level severity levelname log.level loglevel lvl @l \
-                          severitytext record.level.name";
+                          severitytext severity_text record.level.name";
 /// The keys with the text of a line or of an exception, in the order in which they are quoted.
 const TEXT_KEYS: &str = "exceptiontype exc_type message msg event @m @mt renderedmessage \
     fields.message fields.error record.message record.exception.value exc_value error err \
     error.message exception exception.message context.exception exc_info @x thrown throwable \
     cause causedby innerexception previous stack_trace error.stack_trace short_message \
     full_message";
+/// The same in a line of OpenTelemetry. In other lines, `body` is usually that of a request.
+const OPENTELEMETRY_KEYS: &str = "body attributes";
 /// Further keys with a stack trace, which may have no message.
 const STACK_KEYS: &str = "stack stacktrace exception.stacktrace traceback";
 const FILE_KEYS: &str = "pathname file filename file.path source";
@@ -104,7 +106,9 @@ pub fn text(object: &Object) -> String {
     if members(object, "extendedstacktrace steparray").next().is_some() {
         parts.extend(members(object, "name classname").find_map(text_of));
     }
-    for text in members(object, TEXT_KEYS).filter_map(text_of) {
+    let is_opentelemetry = members(object, "severitytext severity_text").next().is_some();
+    let further = members(object, OPENTELEMETRY_KEYS).filter(|_| is_opentelemetry);
+    for text in further.chain(members(object, TEXT_KEYS)).filter_map(text_of) {
         if !text.is_empty() && !parts.iter().any(|part| part.contains(&text)) {
             parts.push(text);
         }

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{ESCAPE, MAX_LINE, plain};
 use crate::logged_error::frames::{self, TRACEBACK};
 use crate::logged_error::json::{self, Object, Traces};
-use crate::logged_error::{Level, may_report_error};
+use crate::logged_error::{Level, has_log_level, may_report_error};
 use crate::secrets::Secrets;
 
 const MAX_TOKENS: usize = 50;
@@ -19,12 +19,19 @@ const MAX_MEMBER: usize = 120;
 /// The number of further texts whose starts it keeps, and the bytes of each.
 const MAX_EXCERPTS: usize = 4;
 const EXCERPT_BYTES: usize = 300;
+/// The most bytes before the JSON of a line.
+const MAX_PREFIX: usize = 200;
+/// What precedes the reason in the middle of a line.
+const REASON_MARKS: [&str; 6] =
+    [" error=", " err=", " exception=", " cause=", " reason=", "Caused by"];
 
 /// Returns the lines that replace a long one if it reports an error. They have no secrets.
 pub fn evidence(line: &str, secrets: &Secrets) -> Option<Vec<String>> {
     let without_colors = line.contains(ESCAPE).then(|| plain(line));
     let line = without_colors.as_deref().unwrap_or(line);
-    let Some(object) = json::parse(line) else { return of_text(line, secrets) };
+    // A progress display overwrites itself, and an error may follow it on the same line.
+    let line = line.trim_end().rsplit('\r').next().unwrap_or(line);
+    let Some(object) = json_in(line) else { return of_text(line, secrets) };
     let level = json::level(&object);
     if level == Some(Level::Info) {
         return None;
@@ -48,6 +55,17 @@ pub fn evidence(line: &str, secrets: &Secrets) -> Option<Vec<String>> {
     let mut lines = vec![Value::from(short).to_string()];
     lines.extend(trace_of(object));
     Some(lines)
+}
+
+/// Finds the object after a prefix without an error, such as a time, or inside another object.
+fn json_in(line: &str) -> Option<Object> {
+    let (prefix, text) = line.split_at(line.find("{\"").filter(|at| *at <= MAX_PREFIX)?);
+    let has_own_level = !prefix.is_empty() && (has_log_level(prefix) || may_report_error(prefix));
+    let object = json::parse(text).filter(|_| !has_own_level)?;
+    let texts =
+        object.values().filter_map(Value::as_str).filter(|_| json::level(&object).is_none());
+    let inner = texts.filter_map(json::parse).find(|inner| json::level(inner).is_some());
+    Some(inner.unwrap_or(object))
 }
 
 fn short_members(object: &Object) -> Object {
@@ -122,8 +140,17 @@ fn both_ends(text: &str) -> String {
     }
     let start = &text[..text.floor_char_boundary(MAX_LINE * 2 / 3)];
     let end = &text[text.floor_char_boundary(text.len() - MAX_LINE / 3)..];
-    // A part of a line number would give a wrong place.
-    format!("{} ... {end}", start.trim_end_matches(|last: char| last.is_ascii_digit()))
+    let middle = &text[start.len()..text.len() - end.len()];
+    let Some(at) = REASON_MARKS.iter().find_map(|mark| middle.find(mark)) else {
+        return format!("{} ... {end}", cut(start, start.len()));
+    };
+    let reason = cut(&text[start.len() + at..], MAX_LINE / 3).trim_start();
+    format!("{} ... {reason} ... {end}", cut(start, MAX_LINE / 8))
+}
+
+/// A part of a line number would give a wrong place.
+fn cut(text: &str, bytes: usize) -> &str {
+    text[..text.floor_char_boundary(bytes)].trim_end_matches(|last: char| last.is_ascii_digit())
 }
 
 /// Lists the tokens that a line has, and its short form lacks.

@@ -140,3 +140,22 @@ fn a_stack_trace_stays_whole_at_each_limit() {
         assert_eq!(text.matches(error).count(), 2);
     }
 }
+
+#[test]
+fn an_error_survives_whatever_surrounds_it_in_a_long_line() {
+    let padding = "abc def ".repeat(400);
+    let cause = json!({"message": "no DB_URL"});
+    let error = json!({"level": "ERROR", "a": padding, "exception": cause, "z": padding});
+    let attributes = json!({"exception.message": "no DB_URL", "exception.stacktrace": padding});
+    let lines = [
+        format!("2025-01-01T00:00:00Z {error}"),
+        json!({"log": error.to_string(), "stream": "stderr"}).to_string(),
+        json!({"body": "stopped", "severity_text": "ERROR", "attributes": attributes}).to_string(),
+        format!("ERROR stopped context={padding} error=\"no DB_URL\" config={padding}"),
+        format!("{}ERROR no DB_URL\r\n", "INFO loading\r".repeat(400)),
+    ];
+    for line in lines {
+        let kept = log(line.as_bytes());
+        assert!(error_in(&kept).contains("no DB_URL"), "{kept:?}");
+    }
+}
