@@ -68,7 +68,10 @@ impl Entry {
     fn read_value<'a>(&mut self, rest: &'a str) -> &'a str {
         let start = rest.trim_start_matches([' ', '\t']);
         let Some(quote) = QUOTES.into_iter().find(|quote| start.starts_with(quote)) else {
-            let line = first_line(rest);
+            // A color or a channel can begin with `#`.
+            let word =
+                start.strip_prefix('#').filter(|text| text.starts_with(char::is_alphanumeric));
+            let line = first_line(if word.is_some() { start } else { rest });
             self.text = Text::Unquoted(line.split(" #").next().unwrap_or(line).trim().into());
             return rest;
         };

@@ -59,6 +59,7 @@ fn released_forms_that_compose_lacks_keep_their_meaning() {
         ["V=\"\"\"a\n\"b\" c\"\"\"", "a\n\"b\" c"],
         ["V='a''b'", "a''b"],
         ["V= # note", ""],
+        ["V= #ff0000 # note", "#ff0000"],
         ["V=a${b", "a${b"],
         ["a.b-c=1\nV=${a.b-c}${d-e:-2}", "12"],
     ] {

@@ -21,7 +21,7 @@ fn an_instance_that_ignores_sigterm_is_killed_after_its_grace_period() {
 fn a_doubtful_or_invalid_line_of_an_env_file_is_named() {
     let directory = directory("env-file");
     for [line, expected] in
-        [["V=a$$b", "warning: a.env:2: V keeps"], ["set -a", "a.env:2: expected"]]
+        [["V=a$$b", "warning: a.env:2: Compose"], ["set -a", "a.env:2: expected"]]
     {
         fs::write(directory.join("a.env"), format!("\n{line}")).expect("the file is writable");
         let args = ["test", "--env-file", "a.env", "--", "no-such-program"];

@@ -7,11 +7,17 @@ use seedlog_dotenv::quoted;
 use crate::draft::{Draft, Line};
 use crate::repository::Repository;
 use crate::secrets::{LOGIN, REPLACED, public_value};
+use crate::text::regex;
 
 const VARIABLE_PREFIX: &str = "COMPOSE_VALUE_";
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|next: char| !next.is_alphanumeric()).filter(|word| !word.is_empty())
+}
+
+/// The test would replace such a text in its own file, but not in the value of a variable.
+fn looks_like_placeholder(text: &str) -> bool {
+    regex!(r"(^|[^$])\{[a-z][\w:.-]*\}").is_match(text)
 }
 
 pub struct Values<'a> {
@@ -42,7 +48,8 @@ impl<'a> Values<'a> {
         let value = public_value(name, &original);
         self.has_changed |= value != original;
         let is_dummy = |word: &str| word.replace(LOGIN, "").is_empty();
-        if words(&value).all(|word| is_dummy(word) || self.public.contains(word)) {
+        let is_public = words(&value).all(|word| is_dummy(word) || self.public.contains(word));
+        if is_public && !looks_like_placeholder(&value) {
             return value;
         }
         let Some(value) = quoted(&value) else {
@@ -70,6 +77,22 @@ impl<'a> Values<'a> {
         draft.files.insert(format!("{directory}/.gitignore"), "*\n".into());
         draft.files.insert(path.clone(), lines.collect());
         let line = draft.test.set_list("env-file", &[given_files, &[path]].concat());
-        line.comment("It has the values that are not in the repository. Git ignores it.");
+        line.comment(
+            "It has the values that are not in the repository, or have braces. Git ignores it.",
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::repository;
+
+    #[test]
+    fn a_value_that_looks_like_a_placeholder_goes_through_a_variable() {
+        let repository = repository("== compose.yaml\nv1 registry items");
+        let mut values = Values::new(&repository);
+        assert_eq!(values.text_for("PATH", "/v1/items"), "/v1/items");
+        assert_eq!(values.text_for("PATH", "/v1/{registry}/items"), "{env:COMPOSE_VALUE_1}");
     }
 }

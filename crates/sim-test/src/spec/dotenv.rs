@@ -66,7 +66,7 @@ impl EnvFiles {
                 ))
             } else if compose.value(&entry, &lookup).is_some_and(|other| other.text != value.text) {
                 Some(format!(
-                    "{name} keeps a $ or a backslash that Compose would replace; write a reference \
+                    "Compose reads a $ or a backslash in {name} differently; write a reference \
                      as ${{NAME}}, or put the exact value in single quotes"
                 ))
             } else {
@@ -130,6 +130,6 @@ mod tests {
         files.add("b.env", entries(text), false).unwrap();
         assert_eq!([&files.variables["V_B"], &files.variables["V_C"]], ["a$$b"; 2]);
         let starts = Vec::from_iter(files.warnings.iter().map(|warning| &warning[..12]));
-        assert_eq!(starts, ["b.env:2: V_C", "b.env:3: UNS", "b.env:4: PAT"]);
+        assert_eq!(starts, ["b.env:2: Com", "b.env:3: UNS", "b.env:4: PAT"]);
     }
 }
