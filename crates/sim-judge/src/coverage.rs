@@ -9,6 +9,7 @@ use seedlog::time::Instant;
 use serde::{Deserialize, Serialize};
 
 use crate::baseline::Baseline;
+use crate::broadcast::{DroppedInput, dropped_input};
 use crate::call::TableName;
 use crate::claim::Kind;
 use crate::diagnosis::Cause;
@@ -197,6 +198,13 @@ impl TrialDoubt {
         })
     }
 
+    fn of_broadcast(baseline: &Baseline, trial: &Finished) -> Option<TrialDoubt> {
+        let DroppedInput { input, reason } =
+            dropped_input(baseline, &trial.history, trial.settled)?;
+        let round = round_at(&trial.rounds, trial.history.inputs()[input].written);
+        Some(TrialDoubt { reason, example: Example { trial: trial.clone(), round } })
+    }
+
     /// Returns the first unknown write, with the round by whose end it was known.
     fn of_unknown_write(baseline: &Baseline, trial: &Finished) -> Option<TrialDoubt> {
         (0..trial.rounds.len()).find_map(|round| {
@@ -255,6 +263,7 @@ pub struct Coverage {
     /// The writes that only trials with faults have shown.
     pub inventory: Inventory,
     pub unknown_write: Option<TrialDoubt>,
+    pub incomplete_broadcast: Option<TrialDoubt>,
     pub dead_end: Option<DeadEnd>,
     /// The first trial whose check failed at rest without proving a violation.
     pub failed_check: Option<Example>,
@@ -411,6 +420,9 @@ impl Coverage {
     pub fn add(&mut self, review: &Review<'_>, tolerated: Option<Cause>) {
         let Review { baseline, trial, ref judgment, .. } = *review;
         let violations = review.violations();
+        if self.incomplete_broadcast.is_none() {
+            self.incomplete_broadcast = TrialDoubt::of_broadcast(baseline, trial);
+        }
         if self.extra_success.is_none() {
             self.extra_success = TrialDoubt::of_extra_success(review);
         }

@@ -24,6 +24,7 @@
 
 pub mod baseline;
 pub mod blind_spots;
+mod broadcast;
 pub mod call;
 pub mod claim;
 pub mod clock;

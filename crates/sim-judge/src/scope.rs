@@ -31,6 +31,9 @@ pub struct Scope {
     /// The groups of outputs of which an input must have exactly one.
     #[serde(default)]
     pub one_of: Vec<Vec<String>>,
+    /// Whether every instance is meant to get every record.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accepts_broadcast: bool,
     /// The error statuses that the stubs give to some inputs.
     #[serde(default)]
     pub chosen_statuses: BTreeSet<u16>,

@@ -82,7 +82,12 @@ pub fn undecided_by_coverage(coverage: &Coverage) -> Option<Undecided> {
 
 /// Returns a reason if a trial had an unknown write, or inputs ended in a topic of unknown purpose.
 pub fn undecided_by_judgment(coverage: &Coverage) -> Option<Undecided> {
-    let doubts = [&coverage.extra_success, &coverage.unfinished_rule, &coverage.unknown_write];
+    let doubts = [
+        &coverage.extra_success,
+        &coverage.unfinished_rule,
+        &coverage.unknown_write,
+        &coverage.incomplete_broadcast,
+    ];
     if let Some(TrialDoubt { reason, example }) = doubts.into_iter().flatten().next() {
         let refused_at = example.trial.history.refused_at;
         let round = refused_at.map_or(example.round, |at| round_at(&example.trial.rounds, at));

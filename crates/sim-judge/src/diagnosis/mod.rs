@@ -64,6 +64,7 @@ use crate::instance::Instance;
 use crate::verdict::{Judgment, Problem, Violation, bad_rows, unfinished};
 pub use affected::{AffectedInput, affected_inputs};
 pub(crate) use causes::idle_member::idle_member_fact;
+pub(crate) use causes::unstable_group_id::writers;
 pub use causes::{Definition, SECTIONS, Section};
 pub use container::container_fact;
 pub use extra_success::diagnose_extra_success;

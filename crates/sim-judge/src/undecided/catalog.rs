@@ -165,6 +165,10 @@ catalog! {
         EndedInTopic: "After a fault, inputs ended in another topic, and got no output.",
             "If that is a dead-letter topic, add it to `--output`. Otherwise, the application has \
              lost them.";
+        BroadcastIncomplete:
+            "In an accepted broadcast, one group committed an input without writing the output \
+             that another group wrote.",
+            "That instance has lost the input. To get the cause, test with `--instances 1`.";
         EndedInTable:
             "After a fault, inputs went to a table for failures although no write had failed.",
             "Look at how the application treats an input that is delivered again.";

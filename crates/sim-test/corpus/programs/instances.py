@@ -3,7 +3,7 @@
 import uuid
 
 from confluent_kafka import Consumer, TopicPartition
-from service import CASE, FORM, SERVERS, invoice, poll, send
+from service import CASE, FORM, SERVERS, invoice, poll, send, try_send
 
 
 def join(group: str) -> Consumer:
@@ -16,6 +16,11 @@ def own_group() -> Consumer:
     consumer = join(f"anonymous.{uuid.uuid4()}")
     consumer.subscribe(["orders"])
     return consumer
+
+
+def own_group_drops() -> Consumer:
+    """The same, but it ignores a failed send."""
+    return own_group()
 
 
 def own_partition() -> Consumer:
@@ -32,9 +37,10 @@ def shared_group() -> Consumer:
 
 
 consumer = globals()[CASE]()
+write = try_send if CASE == "own_group_drops" else send
 while True:
     orders = poll(consumer)
     for order in orders:
-        send("invoices", {**invoice(order), "sender": f"billing-{FORM}"})
+        write("invoices", {**invoice(order), "sender": f"billing-{FORM}"})
     if orders:
         consumer.commit(asynchronous=False)

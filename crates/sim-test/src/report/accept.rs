@@ -1,6 +1,7 @@
 //! Offers an entry that accepts a finding, and says which entries have matched.
 
 use super::{Row, Settings};
+use crate::claim::Kind;
 use crate::code::{FailurePoint, TrialLog};
 use crate::search::{Finding, Results, failed_call, is_acceptable};
 use crate::spec::Accepted;
@@ -30,6 +31,7 @@ pub fn rows(test: &Settings, results: &Results) -> Vec<Row> {
         && results.findings.is_empty()
         && !results.is_interrupted
         && test.shard.count == 1;
+    let claims_no_duplicates = Kind::Duplicated.bound(&test.claims).is_some();
     let mut rows = Vec::new();
     for (index, entry) in test.accepted.iter().enumerate() {
         if let Some(calls) = results.accepted.calls_of(index) {
@@ -42,7 +44,7 @@ pub fn rows(test: &Settings, results: &Results) -> Vec<Row> {
                 );
                 rows.push(("", text));
             }
-        } else if is_complete {
+        } else if is_complete && (claims_no_duplicates || !entry.is_broadcast()) {
             let text = format!("no failure matched {entry}; if it is fixed, remove that entry");
             rows.push(("unused", text));
         }

@@ -91,7 +91,7 @@ impl Accepted {
         })
     }
 
-    fn is_broadcast(&self) -> bool {
+    pub(crate) fn is_broadcast(&self) -> bool {
         self.fault.is_empty() && self.cause == [Cause::UnstableGroupId.id()]
     }
 

@@ -45,6 +45,7 @@ impl Test {
             mocks: mocks.map(|service| service.name.to_string()).collect(),
             container_command: self.container_command(),
             output_files: self.options.output_file.clone(),
+            accepts_broadcast: self.options.accept.iter().any(|entry| entry.is_broadcast()),
             has_reset: self.spec.reset.is_some(),
             invariants: self.queries.iter().map(|query| query.invariant.clone()).collect(),
             one_of: self.options.one_of.clone(),

@@ -137,7 +137,7 @@ fn avoidable_delivery(
 }
 
 /// Returns the instances whose writes for an input have reached some destinations.
-fn writers(
+pub fn writers(
     history: &History,
     input: usize,
     is_relevant: impl Fn(&Destination) -> bool,
