@@ -124,6 +124,25 @@ fn every_kind_of_wait_takes_its_simulated_time() {
 }
 
 #[test]
+fn a_directory_has_the_time_of_its_last_change() {
+    let Some(_guard) = begin() else { return };
+    check(0, "./threads directory_times");
+}
+
+#[test]
+fn a_thread_that_waits_for_a_lock_gets_it_at_the_next_release() {
+    let Some(_guard) = begin() else { return };
+    check(0, "./threads contended_lock");
+}
+
+#[test]
+fn time_is_skipped_while_a_thread_waits_to_open_a_named_pipe() {
+    let Some(_guard) = begin() else { return };
+    let run = run(0, "./threads unused_pipe");
+    assert!(run.is_success && run.usage.real_time < Duration::from_mins(10), "{run:?}");
+}
+
+#[test]
 fn the_waits_also_work_in_a_restricted_container() {
     let Some(_guard) = begin() else { return };
     let mut command = Command::new(PROGRAMS.join("restrict"));

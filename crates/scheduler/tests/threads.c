@@ -16,6 +16,7 @@
 #include <sys/msg.h>
 #include <sys/random.h>
 #include <sys/signalfd.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -136,6 +137,46 @@ static void unknown_call(void) {
     assert(msgrcv(queue, &message, 0, 0, 0) == 0 && msgctl(queue, IPC_RMID, NULL) == 0);
 }
 
+static long age_in_millis(const char *path) {
+    struct stat file;
+    struct timespec now;
+    assert(stat(path, &file) == 0 && clock_gettime(CLOCK_REALTIME, &now) == 0);
+    return (now.tv_sec - file.st_mtim.tv_sec) * 1000 + (now.tv_nsec - file.st_mtim.tv_nsec) / 1000000;
+}
+
+static void directory_times(void) {
+    char directory[] = "/tmp/times-XXXXXX";
+    assert(mkdtemp(directory) && chdir(directory) == 0);
+    for (int round = 0; round < 2; round++) {
+        assert(mkdir("lock", 0700) == 0 && close(open("lock/owner", O_CREAT, 0600)) == 0);
+        assert(age_in_millis(".") < 100);
+        sleep(2);
+        assert(age_in_millis("lock") >= 2000 && age_in_millis("lock/owner") >= 2000);
+        assert(unlinkat(AT_FDCWD, "lock/owner", 0) == 0 && age_in_millis("lock") < 100);
+        assert(rmdir("lock") == 0);
+    }
+    assert(rmdir(directory) == 0);
+}
+
+/* The holder releases the lock only to take it again. */
+static void contended_lock(void) {
+    char path[] = "/tmp/lock-XXXXXX";
+    int own = mkstemp(path);
+    int other = open(path, O_RDONLY);
+    assert(unlink(path) == 0 && flock(other, LOCK_EX) == 0);
+    pid_t holder = fork();
+    while (holder == 0) assert(!usleep(300000) && !flock(other, LOCK_UN) && !flock(other, LOCK_EX));
+    alarm(1);
+    assert(flock(own, LOCK_EX) == 0 && kill(holder, SIGKILL) == 0);
+}
+
+static void unused_pipe(void) {
+    char directory[] = "/tmp/pipe-XXXXXX";
+    assert(mkdtemp(directory) && chdir(directory) == 0 && mkfifo("pipe", 0600) == 0);
+    if (fork() == 0) _exit(sleep(3600) || open("pipe", O_WRONLY) < 0);
+    assert(open("pipe", O_RDONLY) >= 0 && unlink("pipe") == 0 && rmdir(directory) == 0);
+}
+
 #define CASE(name) if (strcmp(values[1], #name) == 0) return name(), 0
 
 int main(int count, char **values) {
@@ -147,6 +188,9 @@ int main(int count, char **values) {
     CASE(first_thread_exits);
     CASE(clock_loop);
     CASE(spin);
+    CASE(directory_times);
+    CASE(contended_lock);
+    CASE(unused_pipe);
     CASE(unknown_call);
     return 2;
 }

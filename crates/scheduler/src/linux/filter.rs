@@ -27,7 +27,6 @@ const UNTRACED: &[i64] = &[
     libc::SYS_fchmod,
     libc::SYS_fchown,
     libc::SYS_fchownat,
-    libc::SYS_unlinkat,
     numbers::ACCESS,
     libc::SYS_faccessat,
     numbers::READLINK,
@@ -70,8 +69,8 @@ pub fn build() -> Vec<sock_filter> {
         .then(stop());
     let mut program = Program::for_native_calls(absent)
         .on_call(libc::SYS_mmap, &stop_if(3, BPF_JSET, &[libc::MAP_STACK]))
-        .on_call(libc::SYS_openat, &stop_if(2, BPF_JSET, &[WRITING]))
-        .on_call(numbers::OPEN, &stop_if(1, BPF_JSET, &[WRITING]))
+        .on_call(libc::SYS_openat, &stop_if(2, BPF_JSET, &[WRITING | libc::O_CREAT]))
+        .on_call(numbers::OPEN, &stop_if(1, BPF_JSET, &[WRITING | libc::O_CREAT]))
         .on_call(libc::SYS_fcntl, &stop_if(1, BPF_JEQ, &[libc::F_SETLKW, libc::F_OFD_SETLKW]))
         .on_call(libc::SYS_rt_sigaction, &stop_if(0, BPF_JEQ, &[libc::SIGSEGV]))
         .on_call(libc::SYS_ioctl, &ioctl.0)

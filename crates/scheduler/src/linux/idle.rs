@@ -2,10 +2,13 @@
 
 use std::io;
 
+use seedlog_ptrace::numbers;
+use seedlog_ptrace::procfs::{Position, SyscallFile};
 use seedlog_ptrace::time::{MILLISECOND, Nanos, SECOND};
 
 use super::state::Tracer;
 use super::sys;
+use super::tracee::is_asleep;
 use crate::Error;
 use crate::policy::STEP;
 
@@ -47,6 +50,17 @@ impl Tracer {
         Ok(!ready.is_empty())
     }
 
+    /// Returns whether a thread that was left in the kernel may continue by itself. The opening of a
+    /// named pipe and the wait for a message end only through another thread.
+    fn needs_real_time(&self) -> bool {
+        self.blocked.iter().any(|id| {
+            let call = SyscallFile::open(*id).and_then(|file| file.position());
+            let has_no_timeout = matches!(call, Ok(Position::InCall(call))
+                if matches!(call.number, numbers::OPEN | libc::SYS_openat | libc::SYS_msgrcv));
+            !(has_no_timeout && is_asleep(*id))
+        })
+    }
+
     /// Advances the time, or lets the driver do that.
     pub fn pass_time(&mut self) -> Result<(), Error> {
         if !self.sockets.congested.is_empty() {
@@ -57,7 +71,7 @@ impl Tracer {
         }
         let Some(limit) = self.idle_limit else { return self.pass_time_without_driver() };
         let is_busy =
-            self.has_outside_connection() || !self.blocked.is_empty() || !self.spinning.is_empty();
+            self.has_outside_connection() || self.needs_real_time() || !self.spinning.is_empty();
         let deadlines = self.policy.deadlines();
         if let Some(time) = deadlines.first_exact.filter(|time| *time <= limit && !is_busy) {
             self.policy.advance_to(deadlines.first.unwrap_or(time));
@@ -86,7 +100,7 @@ impl Tracer {
         }
         self.policy.set_server_interval(STEP);
         let deadline = self.policy.deadlines().first;
-        if !self.sockets.has_outside_peer && self.blocked.is_empty() {
+        if !self.sockets.has_outside_peer && !self.needs_real_time() {
             self.policy.advance_to(deadline.ok_or(Error::Deadlock)?);
             return Ok(());
         }

@@ -175,6 +175,7 @@ impl Tracer {
         self.notifications.retain(|notification| notification.thread != id);
         self.blocked.remove(&id);
         self.spinning.remove(&id);
+        self.retrying.remove(&id);
         self.policy.remove(id);
         self.threads.remove(&id);
     }

@@ -157,6 +157,8 @@ pub struct Tracer {
     /// The threads that block in the kernel, and those that the watchdog has interrupted.
     pub blocked: BTreeSet<i32>,
     pub spinning: BTreeSet<i32>,
+    /// The threads that wait for a lock.
+    pub retrying: BTreeSet<i32>,
     /// While the driver waits for all other threads, the time until which they may run.
     pub idle_limit: Option<Nanos>,
     pub driver_ran_at: Nanos,
@@ -200,6 +202,7 @@ impl Tracer {
             file_times: BTreeMap::new(),
             blocked: BTreeSet::new(),
             spinning: BTreeSet::new(),
+            retrying: BTreeSet::new(),
             idle_limit: None,
             driver_ran_at: START,
             skipped: 0,

@@ -38,7 +38,7 @@ pub struct Progress {
     pub mask: Option<u64>,
     pub awaited_signals: u64,
     pub awaits_child: bool,
-    /// Whether the time for a send has passed, and how many of its bytes are written.
+    /// Whether the delay of a send or a lock has passed, and how many bytes are written.
     pub is_charged: bool,
     pub written: u64,
     /// Whether its observer has allowed it.

@@ -90,6 +90,7 @@ impl Tracer {
             self.driver_ran_at = self.now();
         }
         self.spinning.remove(&id);
+        let was_retrying = self.retrying.remove(&id);
         self.unwatch(id);
         self.write_clock(id);
         let result = self.run_calls(id);
@@ -97,6 +98,10 @@ impl Tracer {
             && let Some(process) = self.processes.get(&process)
         {
             self.readings.end_turn(&process.memory, process.inherited.page);
+        }
+        let has_only_retried = was_retrying && self.retrying.contains(&id);
+        if process != self.harness && !has_only_retried {
+            self.wake_retrying_threads(id);
         }
         if result.is_err() {
             // Any request fails for a process that was killed from outside.

@@ -1,17 +1,20 @@
 //! The times of files, and the paths that a command writes.
 //!
-//! A file that has changed during the run has the simulated time of its last write. If the tracer
-//! has seen no write, it has the time at which a command first asked.
+//! A file that has changed during the run has the simulated time of its last write, and a directory
+//! that of the last change to its entries. If the tracer has seen no such call, it has the time at
+//! which a command first asked.
 
 use std::fs;
 use std::mem::offset_of;
 use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
 
 use seedlog_ptrace::call::Call;
+use seedlog_ptrace::numbers;
 use seedlog_ptrace::procfs::Memory;
 use seedlog_ptrace::time::Format;
-use seedlog_ptrace::writes::written_path;
+use seedlog_ptrace::writes::{read_path, written_path};
 
 use super::{Handled, Outcome, read_words};
 use crate::platform::protocol::Access;
@@ -28,6 +31,34 @@ const STAT_TIMES: [usize; 3] = [
     offset_of!(libc::stat, st_mtime) / 8,
     offset_of!(libc::stat, st_ctime) / 8,
 ];
+
+/// The flags with which opening a file can change a time.
+const CHANGING: i32 = libc::O_CREAT | libc::O_TRUNC;
+
+/// The position of a path among the arguments of a call.
+#[derive(Clone, Copy)]
+pub enum PathArgument {
+    Plain(usize),
+    /// The argument before it is the descriptor of a directory.
+    At(usize),
+}
+
+/// Returns the directory entries that a call creates, replaces or removes.
+pub fn changed_entries(call: &Call) -> &'static [PathArgument] {
+    use PathArgument::{At, Plain};
+    match call.number {
+        numbers::OPEN if call.int(1) & CHANGING != 0 => &[Plain(0)],
+        libc::SYS_openat if call.int(2) & CHANGING != 0 => &[At(1)],
+        numbers::MKDIR | numbers::RMDIR | numbers::UNLINK => &[Plain(0)],
+        libc::SYS_mkdirat | libc::SYS_unlinkat => &[At(1)],
+        numbers::LINK | numbers::SYMLINK => &[Plain(1)],
+        libc::SYS_linkat => &[At(3)],
+        libc::SYS_symlinkat => &[At(2)],
+        numbers::RENAME => &[Plain(0), Plain(1)],
+        libc::SYS_renameat | libc::SYS_renameat2 => &[At(1), At(3)],
+        _ => &[],
+    }
+}
 
 impl Tracer {
     pub(super) fn stat(&mut self, id: i32, call: Call) -> Handled {
@@ -76,35 +107,65 @@ impl Tracer {
         }
     }
 
-    /// Handles a call that opens a file for writing, or renames one.
-    pub(super) fn write_path(&mut self, id: i32, call: Call) -> Outcome {
-        if let Some(observer) = self.process_of(id).inherited.command.observer
-            && let Some(path) = written_path(id, &call, &self.memory(id))
-        {
-            // A health check may look at the time of a file that is only touched.
-            if let Some(file) = fs::metadata(&path).ok().filter(|file| file.len() == 0) {
-                self.file_times
-                    .insert(FileId { device: file.dev(), inode: file.ino() }, self.wall_time());
+    /// Returns a path that leads the tracer to the same file as it does a thread.
+    fn path_of(&self, id: i32, call: &Call, argument: PathArgument) -> PathBuf {
+        let (PathArgument::Plain(index) | PathArgument::At(index)) = argument;
+        let path = read_path(&self.memory(id), call.arguments[index]).unwrap_or_default();
+        let start = match argument {
+            _ if path.is_absolute() => format!("/proc/{id}/root"),
+            PathArgument::At(_) if call.int(index - 1) != libc::AT_FDCWD => {
+                format!("/proc/{id}/fd/{}", call.int(index - 1))
             }
-            self.ask_observer(observer, Access::File(path.into_os_string().into_vec()), None);
-        }
-        Outcome::Run
+            PathArgument::At(_) | PathArgument::Plain(_) => format!("/proc/{id}/cwd"),
+        };
+        // Joining an empty path would add a slash, which only a directory can have.
+        let relative = path.strip_prefix("/").unwrap_or(&path);
+        Path::new(&start).components().chain(relative.components()).collect()
     }
 
-    /// Handles `utimensat`, with which a command may set the time of a file to the present.
-    pub(super) fn touch(&mut self, id: i32, call: Call) -> Outcome {
-        let path = match seedlog_ptrace::writes::read_path(&self.memory(id), call.arguments[1]) {
-            Some(path) if path.is_absolute() => format!("/proc/{id}/root{}", path.display()),
-            Some(path) if call.int(0) == libc::AT_FDCWD => {
-                format!("/proc/{id}/cwd/{}", path.display())
-            }
-            Some(path) => format!("/proc/{id}/fd/{}/{}", call.int(0), path.display()),
-            None => format!("/proc/{id}/fd/{}", call.int(0)),
-        };
+    fn set_file_time(&mut self, path: &Path) {
         if let Ok(file) = fs::metadata(path) {
             self.file_times
                 .insert(FileId { device: file.dev(), inode: file.ino() }, self.wall_time());
         }
+    }
+
+    /// Handles a call that opens a file for writing, or changes the entries of a directory.
+    pub(super) fn write_path(&mut self, id: i32, call: Call) -> Handled {
+        if let Some(observer) = self.process_of(id).inherited.command.observer
+            && let Some(path) = written_path(id, &call, &self.memory(id))
+        {
+            self.ask_observer(observer, Access::File(path.into_os_string().into_vec()), None);
+        }
+        if self.thread(id).class == Class::Server {
+            return Ok(Outcome::Run);
+        }
+        let arguments = changed_entries(&call).iter();
+        let paths = Vec::from_iter(arguments.map(|argument| self.path_of(id, &call, *argument)));
+        let Some(last) = paths.last() else { return Ok(Outcome::Run) };
+        let is_open = matches!(call.number, numbers::OPEN | libc::SYS_openat);
+        if is_open && let Ok(file) = fs::metadata(last) {
+            let flags = call.int(if call.number == numbers::OPEN { 1 } else { 2 });
+            // A health check may look at the time of a file that is only touched.
+            if file.is_file() && flags & libc::O_TRUNC != 0 {
+                self.set_file_time(last);
+            }
+            return Ok(Outcome::Run);
+        }
+        let result = self.thread(id).tracee.execute(call)?;
+        if result >= 0 {
+            paths.iter().filter_map(|path| path.parent()).for_each(|it| self.set_file_time(it));
+            // The new file may have the inode of a removed one.
+            if is_open || matches!(call.number, numbers::MKDIR | libc::SYS_mkdirat) {
+                self.set_file_time(last);
+            }
+        }
+        Ok(Outcome::Return(result))
+    }
+
+    /// Handles `utimensat`, with which a command may set the time of a file to the present.
+    pub(super) fn touch(&mut self, id: i32, call: Call) -> Outcome {
+        self.set_file_time(&self.path_of(id, &call, PathArgument::At(1)));
         Outcome::Run
     }
 }

@@ -80,6 +80,7 @@ pub const fn work_of(number: i64) -> Work {
         libc::SYS_read
         | libc::SYS_write
         | libc::SYS_pwrite64
+        | libc::SYS_unlinkat
         | libc::SYS_openat
         | numbers::OPEN
         | numbers::STAT
@@ -186,11 +187,8 @@ impl Tracer {
             | libc::SYS_fstat
             | libc::SYS_newfstatat
             | libc::SYS_statx => self.stat(id, call),
-            numbers::OPEN
-            | libc::SYS_openat
-            | numbers::RENAME
-            | libc::SYS_renameat
-            | libc::SYS_renameat2 => Ok(self.write_path(id, call)),
+            numbers::OPEN | libc::SYS_openat => self.write_path(id, call),
+            _ if !files::changed_entries(&call).is_empty() => self.write_path(id, call),
             libc::SYS_clock_gettime | libc::SYS_gettimeofday | numbers::TIME => {
                 Ok(self.read_time(id, call))
             }

@@ -1,4 +1,7 @@
 //! The waits that no descriptor shows. The tracer repeats a form of the call that does not block.
+//!
+//! It does so after the turn of any other thread, which may have released a lock without a traced
+//! call, and from time to time for locks that are held outside the run.
 
 use seedlog_ptrace::call::{Call, failure};
 use seedlog_ptrace::time::{Format, MILLISECOND, Nanos, SECOND};
@@ -8,7 +11,7 @@ use super::{Handled, Outcome, fail, read_int};
 use crate::platform::state::Tracer;
 use crate::platform::sys::from_int;
 use crate::platform::tracee::{new_call, with_argument};
-use crate::policy::Precision;
+use crate::policy::{Precision, STEP};
 
 /// The time between two attempts is this fraction of the time since the first, within limits.
 const BACKOFF_DIVISOR: Nanos = 8;
@@ -27,9 +30,19 @@ impl Tracer {
         let waited = now - self.thread(id).progress.started.unwrap_or(now);
         let next = now + (waited / BACKOFF_DIVISOR).clamp(MILLISECOND, SECOND);
         match self.wait_until(id, Some(next.min(deadline.unwrap_or(next))), Precision::MayBeLate) {
-            Waiting::Begun => Outcome::Wait,
+            Waiting::Begun => {
+                self.retrying.insert(id);
+                Outcome::Wait
+            }
             Waiting::TimedOut => fail(timeout_error),
             Waiting::Interrupted => Outcome::Run,
+        }
+    }
+
+    /// Lets the threads that wait for a lock try again.
+    pub fn wake_retrying_threads(&mut self, except: i32) {
+        for id in self.retrying.iter().filter(|id| **id != except) {
+            self.policy.wake(*id);
         }
     }
 
@@ -40,6 +53,12 @@ impl Tracer {
         deadline: Option<Nanos>,
         timeout_error: i32,
     ) -> Handled {
+        // A thread that locks again at once would otherwise always come before those that wait.
+        let is_first = !std::mem::replace(&mut self.thread(id).progress.is_charged, true);
+        if is_first && !self.retrying.is_empty() {
+            self.policy.delay(id, STEP);
+            return Ok(Outcome::Wait);
+        }
         let result = self.thread(id).tracee.execute(attempt)?;
         if [libc::EAGAIN, libc::EINTR].map(failure).contains(&result) {
             return Ok(self.back_off(id, deadline, timeout_error));
