@@ -18,6 +18,8 @@ GROUPS = {
     "The buggy form is a search on the affected release. The fixed form replays its failure on the "
     "release with the fix.\n"
     "No trigger was run by hand, so a miss does not show that the program can reach its bug.",
+    "studied": "These run on the real releases in the same way. They were read when the chains of "
+    "faults were designed, so they do not estimate what else is found.",
     "independent": "These re-creations were also selected by symptom, and were not used to design "
     "the faults before the first attempt. Both forms have the same command line.",
     "known": "These were used to design the faults.",
