@@ -52,6 +52,17 @@ pub struct Settings {
     pub log: Option<PathBuf>,
 }
 
+/// What the driver knows about the application.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Activity {
+    Working,
+    /// It only polls, and so gets no long delays.
+    Resting,
+    /// It has made no progress for much longer than its work takes. A thread that keeps spinning
+    /// then gets only a small share of the simulated time.
+    Stalled,
+}
+
 /// Every thread but the driver waits.
 #[derive(Clone, Copy, Debug)]
 pub struct Idle {

@@ -34,7 +34,7 @@ impl Controller {
         match *self {}
     }
 
-    pub const fn idle(&self, _: bool) -> Option<Idle> {
+    pub const fn idle(&self, _: crate::Activity) -> Option<Idle> {
         match *self {}
     }
 

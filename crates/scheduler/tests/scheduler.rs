@@ -13,7 +13,7 @@ use std::time::Duration;
 use std::{env, thread};
 
 use seedlog_clock::{Clock, Unavailable, lock};
-use seedlog_scheduler::{Controller, Disturbance, Error, Settings, Usage, start};
+use seedlog_scheduler::{Activity, Controller, Disturbance, Error, Settings, Usage, start};
 use serde::{Deserialize, Serialize};
 
 /// Under emulation, this variable names a directory with the output of `tests/compile`.
@@ -71,7 +71,7 @@ fn drive(controller: &Controller, script: &str) -> Run {
     let mut stdout = child.take_stdout().unwrap();
     let reader = thread::spawn(move || io::read_to_string(&mut stdout).unwrap());
     loop {
-        let idle = controller.idle(false);
+        let idle = controller.idle(Activity::Working);
         if let Some(status) = child.try_wait().unwrap() {
             let output = if reader.is_finished() { reader.join().unwrap() } else { String::new() };
             return Run { is_success: status.success(), output, usage: controller.usage() };

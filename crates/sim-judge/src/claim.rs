@@ -40,7 +40,8 @@ pub struct Claim {
 
 impl Display for Claim {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "{} = {}", self.kind.key(), self.max)
+        let relation = if self.max == 0 { "=" } else { "<=" };
+        write!(f, "{} {relation} {}", self.kind.key(), self.max)
     }
 }
 

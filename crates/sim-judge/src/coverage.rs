@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::time::Duration;
 
 use seedlog::message::Api;
 use seedlog::time::Instant;
@@ -17,12 +16,14 @@ use crate::fault::{Action, Class, Fault, Target};
 use crate::history::{Destination, Evaluations, EventKind, History, RequestKind, StepResult};
 use crate::inventory::Inventory;
 use crate::model::is_for_dead_letters;
-use crate::plan::{Case, Plan, Position, Recovery};
+use crate::plan::{Case, Plan, Position, Recovery, includes};
+use crate::reactions::Reactions;
+use crate::recovery::RecoveryTime;
 use crate::review::Review;
 pub use crate::review::round_at;
 use crate::trial::{End, Finished, Job, Miss, Round, State};
 use crate::undecided::{ReasonId, UndecidedReason};
-use crate::verdict::{Delivery, Judgment, Problem, Reason, Violation, diversions, extra_tables};
+use crate::verdict::{Delivery, Judgment, Problem, Reason, diversions, extra_tables};
 
 /// How often a case is tried until it has its effect.
 const ESSENTIAL_ATTEMPTS: u32 = 3;
@@ -77,8 +78,10 @@ impl Status {
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Entry {
     pub case: Case,
-    /// Whether it is a random pair, which is not part of the plan.
-    pub is_random: bool,
+    /// Whether it is a chain, which is not part of the plan. No pass needs it, but one whose case
+    /// is essential runs with those of the plan.
+    #[serde(alias = "is_random")]
+    pub is_chain: bool,
     pub status: Status,
     /// Whether its kill has waited for an early commit in vain.
     pub lacks_kill: bool,
@@ -88,10 +91,10 @@ pub struct Entry {
 }
 
 impl Entry {
-    fn new(case: Case, is_random: bool) -> Entry {
+    fn new(case: Case, is_chain: bool) -> Entry {
         Entry {
             case,
-            is_random,
+            is_chain,
             status: Status::Waiting,
             lacks_kill: false,
             attempts: 0,
@@ -99,19 +102,24 @@ impl Entry {
         }
     }
 
+    /// Returns whether a pass needs it.
+    pub const fn is_required(&self) -> bool {
+        self.case.is_essential && !self.is_chain
+    }
+
     const fn has_passed(&self) -> bool {
         matches!(self.status, Status::Passed | Status::Allowed(_))
     }
 
     fn needs_run(&self) -> bool {
-        let max_attempts = match (self.is_random, self.case.is_essential) {
+        let max_attempts = match (self.is_chain, self.case.is_essential) {
             (true, _) => 1,
             (false, true) => ESSENTIAL_ATTEMPTS,
             (false, false) if self.is_at_recovery => 1,
             (false, false) => OTHER_ATTEMPTS,
         };
         match self.status {
-            Status::Waiting => !self.is_random,
+            Status::Waiting => !self.is_chain || self.case.is_essential,
             Status::Missed(Miss::NoEarlyCommit) => false,
             Status::Missed(_) => self.attempts < max_attempts,
             // A stall costs much time.
@@ -166,13 +174,12 @@ pub struct Example {
 impl Example {
     pub fn faults(&self) -> &[Fault] {
         let Some(round) = self.trial.rounds.get(self.round) else { return &[] };
-        if round.miss.is_some() { &round.job.case.faults } else { &round.fired }
+        let has_fired = round.miss.is_none() || round.fired.len() > 1;
+        if has_fired { &round.fired } else { &round.job.case.faults }
     }
 
     pub fn time(&self) -> Range<Instant> {
-        let started_at = |index: usize| self.trial.rounds.get(index).map(|round| round.started_at);
-        started_at(self.round).unwrap_or(Instant::ZERO)
-            ..started_at(self.round + 1).unwrap_or(Instant::FAR)
+        self.trial.time_of(self.round)
     }
 }
 
@@ -215,17 +222,12 @@ impl TrialDoubt {
     }
 }
 
-pub struct LongestRecovery {
-    pub time: Duration,
-    pub faults: Vec<Fault>,
-}
-
 /// The cases that a search hands out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Extent {
     Essential,
     Plan,
-    /// Random pairs follow the plan.
+    /// After the essential cases, chains take turns with the rest of the plan.
     #[default]
     Unlimited,
 }
@@ -235,7 +237,7 @@ pub enum Extent {
 pub struct Share {
     pub covered: usize,
     pub planned: usize,
-    pub random_pairs: usize,
+    pub chains: usize,
 }
 
 #[derive(Default)]
@@ -255,7 +257,9 @@ pub struct Coverage {
     /// The number of rounds in which the application needed a restart, and the first.
     pub restarts: u64,
     pub restarted: Option<Example>,
-    pub longest_recovery: Option<LongestRecovery>,
+    pub longest_recovery: Option<RecoveryTime>,
+    /// The longest of those that took much longer than their timeouts explain.
+    pub slow_recovery: Option<RecoveryTime>,
     pub occurrences: BTreeMap<Kind, Occurrences>,
     pub diverted: u64,
     /// The topics and tables that got diverted inputs.
@@ -273,6 +277,11 @@ pub struct Coverage {
     pub unfinished_rule: Option<TrialDoubt>,
     /// The first trial in which too many copies succeeded.
     pub extra_success: Option<TrialDoubt>,
+    pub reactions: Reactions,
+    /// Whether the last case that was handed out is a chain.
+    has_taken_chain: bool,
+    /// The faults of each known failure.
+    avoided: Vec<Vec<Fault>>,
     pub inputs: u64,
     pub not_judged: BTreeMap<Reason, u64>,
     /// The processes that have resumed at an offset that they did not look up.
@@ -310,6 +319,22 @@ fn has_no_fault(round: &Round) -> bool {
         && round.fired.iter().all(|fault| fault.action.class() == Class::Load)
 }
 
+/// A chain has tested the faults that have fired, even if the request of another did not come.
+fn status_of_chain(status: Status, round: &Round) -> Status {
+    match status {
+        Status::Missed(Miss::Unjudged | Miss::UnknownInputs) => status,
+        Status::Missed(_) if !round.fired.is_empty() => Status::Passed,
+        Status::Waiting
+        | Status::Running
+        | Status::Passed
+        | Status::Allowed(_)
+        | Status::Violated
+        | Status::Skipped(_)
+        | Status::Missed(_)
+        | Status::Stalled(_) => status,
+    }
+}
+
 /// Returns the recovery in a round, if that had one fault that is quick to repeat.
 fn recovery_in<'a>(
     baseline: &'a Baseline,
@@ -345,8 +370,14 @@ fn recovery_in<'a>(
 
 impl Coverage {
     pub fn new(mut plan: Plan) -> Coverage {
+        let mut entries = Vec::from_iter(plan.cases.drain(..).map(|case| Entry::new(case, false)));
+        let is_empty = entries.is_empty();
+        for _ in (0..plan.early_chains).filter(|_| !is_empty) {
+            let chain = plan.chain(true).map(|case| Case { is_essential: true, ..case });
+            entries.extend(chain.map(|case| Entry::new(case, true)));
+        }
         Coverage {
-            entries: plan.cases.drain(..).map(|case| Entry::new(case, false)).collect(),
+            entries,
             omitted: std::mem::take(&mut plan.omitted),
             plan: Some(plan),
             ..Coverage::default()
@@ -354,14 +385,14 @@ impl Coverage {
     }
 
     pub fn planned(&self) -> impl Iterator<Item = &Entry> + Clone {
-        self.entries.iter().filter(|entry| !entry.is_random)
+        self.entries.iter().filter(|entry| !entry.is_chain)
     }
 
     pub fn share(&self) -> Share {
         let covered = self.entries.iter().filter(|entry| entry.status.is_covered());
-        let random_pairs = covered.clone().filter(|entry| entry.is_random).count();
-        let covered = covered.count() - random_pairs;
-        Share { covered, planned: self.planned().count(), random_pairs }
+        let chains = covered.clone().filter(|entry| entry.is_chain).count();
+        let covered = covered.count() - chains;
+        Share { covered, planned: self.planned().count(), chains }
     }
 
     /// Returns whether the trials have shown that a process keeps its offsets outside Kafka.
@@ -382,6 +413,24 @@ impl Coverage {
             .any(|entry| entry.has_passed() || entry.status == Status::Missed(Miss::NoEarlyCommit))
     }
 
+    /// Lets the other cases come before those that would repeat a failure.
+    pub fn avoid(&mut self, faults: &[Fault]) {
+        if !faults.is_empty() && !self.avoided.iter().any(|known| includes(faults, known)) {
+            self.plan.iter_mut().for_each(|plan| plan.avoid(faults));
+            self.avoided.push(faults.to_vec());
+        }
+    }
+
+    fn is_avoided(&self, entry: &Entry) -> bool {
+        self.avoided.iter().any(|failure| includes(&entry.case.faults, failure))
+    }
+
+    fn add_chain(&mut self, state: Option<State>) -> Option<usize> {
+        let chain = self.plan.as_mut()?.chain(state.is_none())?;
+        self.entries.push(Entry::new(chain, true));
+        Some(self.entries.len() - 1)
+    }
+
     /// Returns the next case for a trial in this state, or for a new trial.
     pub fn take(&mut self, state: Option<State>) -> Option<Job> {
         if state.is_some_and(|state| state.rounds >= MAX_ROUNDS) {
@@ -398,19 +447,22 @@ impl Coverage {
                 && state.is_none_or(|state| entry.fits(state))
         });
         // A new trial is the only chance for the cases that need one.
-        let best = candidates.min_by_key(|(id, entry)| match entry.case.is_essential {
-            true => (0, false, *id),
-            false => (entry.attempts, !entry.case.needs_new_trial() && !entry.is_at_recovery, *id),
-        });
-        let id = match best.map(|(id, _)| id) {
-            Some(id) => id,
-            None if self.extent != Extent::Unlimited || pending().next().is_some() => return None,
-            None => {
-                let pair = self.plan.as_mut()?.pair()?;
-                self.entries.push(Entry::new(pair, true));
-                self.entries.len() - 1
+        let best = candidates.min_by_key(|(id, entry)| {
+            let can_wait = !entry.case.needs_new_trial() && !entry.is_at_recovery;
+            match entry.case.is_essential {
+                true => (false, 0, false, *id),
+                false => (self.is_avoided(entry), entry.attempts, can_wait, *id),
             }
+        });
+        let is_chain_due =
+            best.is_none_or(|(_, entry)| self.is_avoided(entry)) || !self.has_taken_chain;
+        let planned = best.map(|(id, _)| id);
+        let id = if self.extent == Extent::Unlimited && !has_essential && is_chain_due {
+            self.add_chain(state).or(planned)?
+        } else {
+            planned?
         };
+        self.has_taken_chain = self.entries[id].is_chain;
         self.entries[id].status = Status::Running;
         Some(Job { id, case: self.entries[id].case.clone() })
     }
@@ -427,6 +479,7 @@ impl Coverage {
             self.extra_success = TrialDoubt::of_extra_success(review);
         }
         self.count(trial, judgment);
+        self.add_recovery_times(&review.recoveries);
         self.add_evaluations(baseline, trial, judgment);
         let has_unexplained_check = trial.end == End::Settled
             && trial.history.check_failure().is_some()
@@ -471,7 +524,7 @@ impl Coverage {
     fn status_of_violation(review: &Review<'_>, round: &Round, tolerated: Option<Cause>) -> Status {
         let Some(cause) = tolerated else { return Status::Violated };
         // An accepted broadcast has duplicates in every round, even in one that has tested nothing.
-        let has_only_duplicates = review.violations() == [Violation::Claim(Kind::Duplicated)];
+        let has_only_duplicates = review.has_only_duplicates();
         match round.miss {
             _ if has_only_duplicates && !round.is_complete => unfinished_status(review.trial),
             Some(miss) if has_only_duplicates => Status::Missed(miss),
@@ -491,18 +544,27 @@ impl Coverage {
                 Some(violating_round) if index > violating_round => Status::Waiting,
                 Some(_) | None => self.status_of(trial, judgment, index),
             };
+            let is_chain = self.entries.get(round.job.id).is_some_and(|entry| entry.is_chain);
+            let status = if is_chain { status_of_chain(status, round) } else { status };
+            let is_required = round.job.case.is_essential && !is_chain;
+            if status != Status::Waiting {
+                self.reactions.add(&trial.history, trial.time_of(index), is_chain);
+            }
             // A fixed application has no early commit that the kill of a replay could meet.
             self.covered_rounds +=
                 u64::from(status.is_covered() || status == Status::Missed(Miss::NoEarlyCommit));
+            if matches!(status, Status::Skipped(_)) && !review.has_only_duplicates() {
+                self.avoid(&round.fired);
+            }
             let example = || Example { trial: trial.clone(), round: index };
             if let Status::Stalled(_) = status {
                 self.stalled_trials += 1;
                 // Show an essential case if one has stalled, or else the first.
-                if round.job.case.is_essential || self.stalled.is_none() {
+                if is_required || self.stalled.is_none() {
                     self.stalled = Some(example());
                 }
             } else if matches!(status, Status::Missed(miss) if miss != Miss::NoEarlyCommit)
-                && round.job.case.is_essential
+                && is_required
             {
                 self.missed = Some(example());
             } else if round.was_restarted
@@ -554,7 +616,8 @@ impl Coverage {
     fn add_recoveries(&mut self, baseline: &Baseline, trial: &Finished) {
         let Some(plan) = &mut self.plan else { return };
         for (index, round) in trial.rounds.iter().enumerate() {
-            if self.entries.get(round.job.id).is_some_and(Entry::has_passed)
+            let entry = self.entries.get(round.job.id);
+            if entry.is_some_and(|entry| entry.has_passed() && !entry.is_chain)
                 && let Some(recovery) = recovery_in(baseline, trial, index)
             {
                 for mut case in plan.add_recovery(&recovery) {
@@ -565,17 +628,19 @@ impl Coverage {
         }
     }
 
+    fn add_recovery_times(&mut self, recoveries: &[RecoveryTime]) {
+        let longest = |known: &Option<RecoveryTime>, only_slow: bool| {
+            let all = recoveries.iter().filter(|recovery| !only_slow || recovery.is_slow());
+            all.chain(known).max_by_key(|recovery| recovery.time).cloned()
+        };
+        self.longest_recovery = longest(&self.longest_recovery, false);
+        self.slow_recovery = longest(&self.slow_recovery, true);
+    }
+
     fn count(&mut self, trial: &Finished, judgment: &Judgment) {
         for (name, client) in &trial.history.clients {
             if client.starts.values().any(|start| start.offset > 0 && !start.is_at_end) {
                 self.resuming.insert(name.process().into());
-            }
-        }
-        for round in &trial.rounds {
-            if let Some(time) = round.recovery
-                && self.longest_recovery.as_ref().is_none_or(|longest| longest.time < time)
-            {
-                self.longest_recovery = Some(LongestRecovery { time, faults: round.fired.clone() });
             }
         }
         let has_result = trial.rounds.iter().any(|round| round.is_complete);
@@ -663,7 +728,8 @@ impl Coverage {
             {
                 let Round { job, fired, .. } = &trial.rounds[round_at(&trial.rounds, batch.at)];
                 for case in plan.follow_ups(fired, kind) {
-                    let Case { position, is_essential, .. } = job.case;
+                    let position = job.case.position;
+                    let is_essential = self.entries.get(job.id).is_some_and(Entry::is_required);
                     self.entries.push(Entry::new(Case { position, is_essential, ..case }, false));
                 }
             }

@@ -469,6 +469,8 @@ pub fn plan_scope() -> Scope {
         has_fixed_port: false,
         upgraded: Vec::new(),
         skipped: Vec::new(),
+        skips_long_faults: false,
+        skips_chains: false,
         impossible: Vec::new(),
         shard: Shard::new(0, 1),
         seed: 1,

@@ -50,6 +50,8 @@ pub mod outcome;
 pub mod overwrites;
 pub mod pace;
 pub mod plan;
+pub mod reactions;
+pub mod recovery;
 pub mod review;
 pub mod rules;
 pub mod scope;

@@ -4,9 +4,10 @@ use seedlog::time::Instant;
 
 use crate::baseline::Baseline;
 use crate::claim::Kind;
-use crate::diagnosis::{Diagnosis, diagnose_input};
+use crate::diagnosis::{Diagnosis, diagnose_input, diagnose_recovery};
 use crate::extra_success::ExtraSuccess;
 use crate::fault::Action;
+use crate::recovery::RecoveryTime;
 use crate::trial::{Finished, Round};
 use crate::verdict::{Judgment, Violation, bad_rows, judge};
 
@@ -20,6 +21,7 @@ pub struct Review<'a> {
     pub trial: &'a Finished,
     pub judgment: Judgment,
     pub(crate) extra_successes: Vec<ExtraSuccess>,
+    pub(crate) recoveries: Vec<RecoveryTime>,
     /// The race that explains one of those.
     race: Option<Diagnosis>,
 }
@@ -30,7 +32,8 @@ impl<'a> Review<'a> {
         let judgment = judge(baseline, history, 0, trial.settled);
         let extra_successes = ExtraSuccess::all(baseline, history, 0..trial.settled);
         let race = ExtraSuccess::diagnose(&extra_successes, baseline, history);
-        Review { baseline, trial, judgment, extra_successes, race }
+        let recoveries = RecoveryTime::all(baseline, trial);
+        Review { baseline, trial, judgment, extra_successes, recoveries, race }
     }
 
     /// Returns the violations. The user's own rule describes a race better than the copies do.
@@ -39,13 +42,29 @@ impl<'a> Review<'a> {
         if self.race.is_some() && all.iter().all(|other| matches!(other, Violation::Claim(_))) {
             all.insert(0, Violation::Copies);
         }
+        all.extend(self.late_recovery().map(|_| Violation::Recovery));
         all
+    }
+
+    pub(crate) fn has_only_duplicates(&self) -> bool {
+        self.violations() == [Violation::Claim(Kind::Duplicated)]
+    }
+
+    /// Returns the first recovery that took longer than the user allows.
+    fn late_recovery(&self) -> Option<&RecoveryTime> {
+        let bound = self.baseline.scope.max_recovery?;
+        self.recoveries.iter().find(|recovery| recovery.time > bound)
     }
 
     /// Explains one of the violations, for a chosen input if there is one.
     pub fn diagnose(&self, violation: Violation, input: Option<usize>) -> Diagnosis {
         match &self.race {
             Some(race) if violation == Violation::Copies => race.clone(),
+            _ if violation == Violation::Recovery
+                && let Some(recovery) = self.late_recovery() =>
+            {
+                diagnose_recovery(self.trial, recovery)
+            }
             Some(_) | None => {
                 diagnose_input(self.baseline, &self.trial.history, &self.judgment, violation, input)
             }
@@ -55,6 +74,9 @@ impl<'a> Review<'a> {
     /// Returns the round whose faults most likely caused a violation.
     pub fn round_of(&self, violation: Violation) -> usize {
         let Review { trial, judgment, .. } = self;
+        if let Some(recovery) = self.late_recovery().filter(|_| violation == Violation::Recovery) {
+            return recovery.round;
+        }
         // A crash can also destroy the outputs of the rounds that had passed before it.
         let mut last_faults = trial.rounds.last().into_iter().flat_map(|round| &round.fired);
         if last_faults.any(|fault| fault.action == Action::DatabaseCrash) {
@@ -70,7 +92,7 @@ impl<'a> Review<'a> {
                 Some(trial.history.inputs()[*input].written)
             }
             Violation::Claim(kind) => judgment.of(kind).map(|problem| problem.at).min(),
-            Violation::Check => None,
+            Violation::Check | Violation::Recovery => None,
             Violation::Copies => self
                 .extra_successes
                 .first()

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Display, Formatter};
+use std::time::Duration;
 
 use seedlog_catalog::text::shell_word;
 use serde::{Deserialize, Serialize};
@@ -37,6 +38,9 @@ pub struct Scope {
     /// The error statuses that the stubs give to some inputs.
     #[serde(default)]
     pub chosen_statuses: BTreeSet<u16>,
+    /// The bound of the claim `recovery`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_recovery: Option<Duration>,
 }
 
 /// The values of the `--ignore-*` options.

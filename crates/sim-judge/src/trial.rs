@@ -248,6 +248,11 @@ impl Finished {
     pub fn faults_in(&self, rounds: std::ops::RangeInclusive<usize>) -> Vec<Fault> {
         join_rounds(self.rounds.get(rounds).unwrap_or_default().iter().map(|round| &round.fired))
     }
+
+    pub fn time_of(&self, round: usize) -> Range<Instant> {
+        let started_at = |index: usize| self.rounds.get(index).map(|round| round.started_at);
+        started_at(round).unwrap_or(Instant::ZERO)..started_at(round + 1).unwrap_or(Instant::FAR)
+    }
 }
 
 fn join_rounds<'a>(rounds: impl Iterator<Item = &'a Vec<Fault>>) -> Vec<Fault> {

@@ -43,7 +43,8 @@ use seedlog_sim_judge::fixtures;
 use seedlog_sim_judge::{
     baseline, blind_spots, call, claim, clock, conclusion, coverage, diagnosis, digest, event,
     expiry, extra_success, fault, fault_free, history, instance, invariant, inventory, model, pace,
-    plan, review, rules, scope, text, transcript, undecided, unsatisfied, untested, verdict,
+    plan, reactions, recovery, review, rules, scope, text, transcript, undecided, unsatisfied,
+    untested, verdict,
 };
 
 pub use clock::ClockKind;

@@ -12,7 +12,7 @@ use super::{directory, skip_without_namespaces};
 const SERVICE: &str = include_str!("service.py");
 
 /// Returns a directory with the service and a test file, unless this system cannot repeat a trial.
-fn project(name: &str, mode: &str) -> Option<PathBuf> {
+pub fn project(name: &str, mode: &str) -> Option<PathBuf> {
     let python =
         Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-tools/venv/bin/python");
     if !python.exists() {
@@ -31,7 +31,7 @@ fn project(name: &str, mode: &str) -> Option<PathBuf> {
     Some(directory)
 }
 
-fn report(directory: &Path, arguments: &[&str]) -> Value {
+pub fn report(directory: &Path, arguments: &[&str]) -> Value {
     let (_, output) = run(directory, &[&["test", "--json"], arguments].concat());
     serde_json::from_str(output.lines().next().unwrap_or_default()).expect(&output)
 }

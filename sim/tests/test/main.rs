@@ -3,6 +3,8 @@
 #[cfg(target_os = "linux")]
 mod application;
 #[cfg(target_os = "linux")]
+mod chains;
+#[cfg(target_os = "linux")]
 mod clock;
 #[cfg(target_os = "linux")]
 mod commands;

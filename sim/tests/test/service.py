@@ -8,7 +8,7 @@ import time
 import traceback
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer, KafkaError, Producer
 
 PR_GET_TSC = 25
 PR_TSC_SIGSEGV = 2
@@ -36,7 +36,13 @@ def on_delivery(error, message):
     if not error or mode == "drops":
         return
     has_failed.set()
-    if mode == "logs":
+    if mode == "has-two-bugs" and error.code() == KafkaError.TOPIC_AUTHORIZATION_FAILED:
+        try:
+            raise PermissionError(f"cannot send {message.value()}")
+        except PermissionError:
+            traceback.print_exc()
+            return
+    if mode in ("logs", "has-two-bugs"):
         try:
             raise RuntimeError(f"cannot send {message.value()}")
         except RuntimeError:
@@ -44,6 +50,10 @@ def on_delivery(error, message):
             return
     if mode in ("hangs", "stops"):
         time.sleep(1_000_000)
+    if mode in ("waits", "exits-late"):
+        time.sleep(200 if mode == "waits" else 595)
+    if mode == "spins-after-error":
+        spin()
     if mode == "reads-ntp-time":
         ctypes.CDLL(None).adjtimex(ctypes.create_string_buffer(512))
     os._exit(1)
@@ -71,6 +81,9 @@ consumer.subscribe(["orders"])
 while True:
     orders = consumer.consume(100, timeout=0 if mode == "polls" else 0.2)
     for order in orders:
+        values = [value for _, value in order.headers() or []]
+        if mode == "needs-chain" and len(values) > 20 and not all(values):
+            continue
         for _ in range(copies):
             producer.produce("invoices", order.value(), order.key(), on_delivery=on_delivery)
     if orders:

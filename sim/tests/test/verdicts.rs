@@ -57,7 +57,7 @@ fn the_shards_of_a_search_hold_only_together() {
         let output = start(&directory, &args).wait_with_output().expect("sim exits");
         fs::write(directory.join(file), output.stdout).expect("the file is writable");
     }
-    expect(run(&directory, &["merge", "2.json", "1.json"]), 0, " planned faults, or ");
+    expect(run(&directory, &["merge", "2.json", "1.json"]), 0, " random chains of faults");
     fs::write(directory.join("cut.json"), "{\"verdict\":\"viol").expect("the file is writable");
     expect(run(&directory, &["merge", "1.json", "2.json", "cut.json"]), 2, "cut.json:1");
     let result = run(&directory, &["merge", "1.json", "1.json"]);

@@ -284,4 +284,8 @@ catalog! {
     OF_GROUPS {
         UnstableGroupId = "unstable-group-id";
     }
+    /// The causes that `sim test` reports for the formats of inputs.
+    OF_FORMATS {
+        UnreadableBatch = "unreadable-batch";
+    }
 }

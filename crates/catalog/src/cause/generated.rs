@@ -385,6 +385,10 @@ pub const fn wording(cause: Cause) -> Wording {
             "the instances do not share a consumer group: its ID differs between instances or starts, or each instance assigns itself all partitions",
             "give all instances the same fixed group.id (in Spring Cloud Stream, the `group` of the binding), and subscribe to the topic; if every instance is meant to get every record, accept that broadcast with [[test.accept]]",
         ),
+        Cause::UnreadableBatch => Wording::new(
+            "the consumer fetches the same valid batch again and again, and processes none of its records",
+            "find the error in the application's log; if the client library cannot parse the batch, upgrade that library; if your code fails, let it ignore unknown headers",
+        ),
         // end generated
         _ => Wording::new("", ""),
     }

@@ -78,6 +78,7 @@ impl Cause {
                 | CommitMovedBackward
                 | CommitNotUsed
                 | StopAtGap
+                | UnreadableBatch
                 | KeyInSeveralPartitions
                 | NewPartitionUnread
                 | DroppedWithBadRecord,

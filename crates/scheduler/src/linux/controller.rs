@@ -14,7 +14,7 @@ use seedlog_ptrace::time::{from_duration, to_duration};
 use super::clock::OWN_PAGE;
 use super::protocol::{self, Access, Attempt};
 use super::sys::{SharedFlag, call_tracer, from_size, read_clock, to_size};
-use crate::{Idle, Usage};
+use crate::{Activity, Idle, Usage};
 
 /// The timeouts of servers are late by at most this much while no client waits for them.
 const IDLE_SERVER_INTERVAL: Duration = Duration::from_secs(5);
@@ -118,13 +118,17 @@ impl Controller {
     }
 
     /// Lets the other threads run until all of them wait. That takes at most a millisecond of
-    /// simulated time. Returns `None` if no time may be skipped now. An application at rest gets no
-    /// long delays.
-    pub fn idle(&self, is_resting: bool) -> Option<Idle> {
+    /// simulated time. Returns `None` if no time may be skipped now.
+    pub fn idle(&self, activity: Activity) -> Option<Idle> {
+        let activity = match activity {
+            Activity::Working => 0,
+            Activity::Resting => protocol::RESTING,
+            Activity::Stalled => protocol::STALLED,
+        };
         let mut response = [[0; 8]; 2];
         loop {
             let interval = self.server_interval();
-            let values = [from_duration(interval).cast_unsigned(), is_resting.into()];
+            let values = [from_duration(interval).cast_unsigned(), activity];
             let length = call_tracer(protocol::AWAIT_IDLE, values, response.as_flattened_mut());
             if length == 0 || Arc::strong_count(&self.holds) > 1 {
                 return None;

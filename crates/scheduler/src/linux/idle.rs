@@ -50,8 +50,8 @@ impl Tracer {
         Ok(!ready.is_empty())
     }
 
-    /// Returns whether a thread that was left in the kernel may continue by itself. The opening of a
-    /// named pipe and the wait for a message end only through another thread.
+    /// Returns whether a thread that was left in the kernel may continue by itself. The opening of
+    /// a named pipe and the wait for a message end only through another thread.
     fn needs_real_time(&self) -> bool {
         self.blocked.iter().any(|id| {
             let call = SyscallFile::open(*id).and_then(|file| file.position());

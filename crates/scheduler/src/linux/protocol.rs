@@ -11,9 +11,11 @@ use serde::{Deserialize, Serialize};
 pub const CALL: i64 = libc::SYS_sched_get_priority_max;
 
 /// Waits until all other threads do. The values are the interval of the servers' timeouts, and
-/// whether the application is at rest. The response is empty if no time may be skipped, and else
-/// has the times until the two deadlines, or zeros.
+/// [`RESTING`], [`STALLED`] or 0. The response is empty if no time may be skipped, and else has the
+/// times until the two deadlines, or zeros.
 pub const AWAIT_IDLE: u64 = 0x5eed_0001;
+pub const RESTING: u64 = 1;
+pub const STALLED: u64 = 2;
 /// The value is the time to skip.
 pub const SKIP: u64 = 0x5eed_0002;
 /// The values are whether the next command is a server, and the number of its observer, or 0.

@@ -157,6 +157,9 @@ pub struct Tracer {
     /// The threads that block in the kernel, and those that the watchdog has interrupted.
     pub blocked: BTreeSet<i32>,
     pub spinning: BTreeSet<i32>,
+    /// Whether the application is stalled, and the CPU time of its spinning threads in all stalls.
+    pub is_stalled: bool,
+    pub spin_in_stalls: Nanos,
     /// The threads that wait for a lock.
     pub retrying: BTreeSet<i32>,
     /// While the driver waits for all other threads, the time until which they may run.
@@ -202,6 +205,8 @@ impl Tracer {
             file_times: BTreeMap::new(),
             blocked: BTreeSet::new(),
             spinning: BTreeSet::new(),
+            is_stalled: false,
+            spin_in_stalls: 0,
             retrying: BTreeSet::new(),
             idle_limit: None,
             driver_ran_at: START,

@@ -24,6 +24,10 @@ const BLOCKED_TICKS: u32 = 40;
 const SPIN_TIME: Nanos = 3 * SECOND;
 /// The same once a thread of its process has spun.
 const LATER_SPIN_TIME: Nanos = 15 * MILLISECOND;
+/// After this much CPU time in a stall, a thread is not taken to compute anything. It then runs
+/// only once in this delay.
+const MAX_SPIN_IN_STALL: Nanos = 5 * SECOND;
+const STALLED_SPIN_DELAY: Nanos = 2 * SECOND;
 /// A loop only waits if this many samples of its registers equal earlier ones.
 const REPEATED_SAMPLES: usize = 3;
 const MAX_SAMPLES: usize = 100;
@@ -144,13 +148,19 @@ impl Tracer {
         }
     }
 
-    /// Lets as much simulated time pass as a thread has used the CPU.
+    /// Lets as much simulated time pass as a thread has used the CPU, or much more in a stall.
     fn postpone_spinning(&mut self, id: i32, status: i32, time: Nanos) {
         let thread = self.thread(id);
         thread.pending_status = Some(status);
         let program = procfs::program(thread.process);
         self.note(Disturbance::Spin { program });
         self.process_of(id).has_spun = true;
+        if self.is_stalled {
+            self.spin_in_stalls += time;
+            if self.spin_in_stalls > MAX_SPIN_IN_STALL {
+                return self.policy.delay(id, STALLED_SPIN_DELAY);
+            }
+        }
         self.spinning.insert(id);
         self.policy.delay(id, time);
     }

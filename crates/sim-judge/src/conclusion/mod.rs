@@ -8,7 +8,7 @@ mod reasons;
 mod tests;
 
 pub use self::reasons::{undecided_by_coverage, untested_class};
-use self::reasons::{undecided_by_judgment, unjudged_replay};
+use self::reasons::{undecided_by_judgment, unjudged_replay, untested_recovery};
 use crate::baseline::Baseline;
 use crate::blind_spots::blind_spots;
 use crate::coverage::{Coverage, Example, Share, Status};
@@ -122,6 +122,7 @@ impl TestRecord<'_> {
         doubts.extend(unknown_topics(baseline, self.coverage));
         let has_plan = matches!(self.required, Required::Plan(_));
         doubts.extend(untested::after_trials(baseline, &self.coverage.evaluations, has_plan));
+        doubts.extend(untested_recovery(baseline, self.coverage));
         doubts.extend_from_slice(&self.doubts);
         if has_plan {
             doubts.extend(unsatisfied_invariants(baseline, self.coverage));

@@ -4,10 +4,11 @@ use seedlog_catalog::text::counted;
 use strum::VariantArray as _;
 
 use super::Undecided;
+use crate::baseline::Baseline;
 use crate::coverage::{Coverage, DeadEnd, Entry, Example, Status, TrialDoubt, round_at};
 use crate::fault::{Class, Fault, describe_all, main_fault};
 use crate::trial::End;
-use crate::undecided::ReasonId;
+use crate::undecided::{ReasonId, UndecidedReason};
 
 fn number(count: usize) -> u64 {
     count.try_into().unwrap_or(u64::MAX)
@@ -16,7 +17,7 @@ fn number(count: usize) -> u64 {
 /// Returns why a search without a failure shows too little, if it does.
 pub fn undecided_by_coverage(coverage: &Coverage) -> Option<Undecided> {
     let covered = number(coverage.entries.iter().filter(|entry| entry.status.is_covered()).count());
-    let essential = coverage.entries.iter().filter(|entry| entry.case.is_essential);
+    let essential = coverage.entries.iter().filter(|entry| entry.is_required());
     let missing: Vec<&Entry> = essential.filter(|entry| !entry.status.is_covered()).collect();
     let is_stalled = |entry: &&Entry| matches!(entry.status, Status::Stalled(_));
     // With more than a quarter stalled, the covered faults are not representative.
@@ -142,6 +143,16 @@ pub fn untested_class(coverage: &Coverage, classes: &[Class]) -> Option<Undecide
     let reason =
         format!("no fault of the class {class} applies to this test; remove it from --faults");
     Some(Undecided::new(ReasonId::NoFaultApplies.with(reason)))
+}
+
+/// Returns a reason if the claim `recovery` could not have failed.
+pub fn untested_recovery(baseline: &Baseline, coverage: &Coverage) -> Option<UndecidedReason> {
+    (baseline.scope.max_recovery.is_some() && coverage.longest_recovery.is_none()).then(|| {
+        ReasonId::NoFaultApplies.with(
+            "no recovery was measured; choose a class with failures in --faults, or remove the \
+             claim recovery",
+        )
+    })
 }
 
 /// Returns a reason if a replay has settled without deciding all its inputs.

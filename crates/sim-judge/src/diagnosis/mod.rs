@@ -33,6 +33,7 @@ mod outcome;
 mod precedence;
 mod producer;
 mod race;
+mod recovery;
 mod redelivery;
 mod replication;
 mod shutdown;
@@ -73,7 +74,8 @@ pub(crate) use invariant::diagnose_invariant;
 pub use known_issue::KnownIssue;
 pub(crate) use ordering::{Delivered, diagnose_race_without_faults};
 pub use race::{HandlerRequest, Interleaving};
-pub use software::recognize;
+pub(crate) use recovery::diagnose_recovery;
+pub use software::{framework_name, recognize};
 use symptoms::Symptoms;
 pub use timeline::{Fact, FactKind, insert_logged};
 
@@ -366,7 +368,10 @@ pub fn diagnose_input(
         violation,
         summary: evidence.summarize(violation),
         count: match violation {
-            Violation::Invariant(_) | Violation::Copies | Violation::Check => 0,
+            Violation::Invariant(_)
+            | Violation::Copies
+            | Violation::Recovery
+            | Violation::Check => 0,
             Violation::Claim(kind) => judgment.count(kind),
         },
         input,
@@ -471,7 +476,9 @@ impl<'a> Evidence<'a> {
 
     fn example(&self, violation: Violation) -> ReportedProblem<'a> {
         match violation {
-            Violation::Invariant(_) | Violation::Copies => ReportedProblem::default(),
+            Violation::Invariant(_) | Violation::Copies | Violation::Recovery => {
+                ReportedProblem::default()
+            }
             // The number of writes says nothing if the application also had other records.
             Violation::Check if !self.history.extra_records.is_empty() => {
                 ReportedProblem::default()

@@ -302,6 +302,7 @@ const SPECIAL_CASES: &[SpecialCases] = &[
             Find poison_record::find(evidence, blocked, general);
             Stop unknown::has_bad_records(history);
             Find stop_at_gap::find(evidence, blocked, general);
+            Find unreadable_batch::find(evidence, blocked);
         },
     },
     SpecialCases {

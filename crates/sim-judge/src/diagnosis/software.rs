@@ -102,3 +102,24 @@ pub fn library(software: Software, signature: &Signature) -> Option<String> {
     };
     Some(name.into())
 }
+
+/// Returns the name of some software if it is a framework, and not only a client.
+pub const fn framework_name(software: Software) -> Option<&'static str> {
+    Some(match software {
+        Software::Streams => "Kafka Streams",
+        Software::Connect => "Kafka Connect",
+        Software::Spring => "Spring for Apache Kafka",
+        Software::Reactor => "Reactor Kafka",
+        Software::Watermill => "Watermill",
+        Software::Faust => "Faust",
+        Software::Quix => "Quix Streams",
+        Software::Bytewax => "Bytewax",
+        Software::Librdkafka
+        | Software::KafkaGo
+        | Software::Sarama
+        | Software::FranzGo
+        | Software::KafkaJs
+        | Software::Aiokafka
+        | Software::Other => return None,
+    })
+}

@@ -122,6 +122,14 @@ pub enum Action {
     Upgrade,
     /// From now on, they start with their usual command again.
     Rollback,
+    /// For some time, each response to one kind of request, or of one dependency, is late.
+    Slow,
+    /// Each input has a batch of its own.
+    SmallBatches,
+    /// The inputs have many unknown headers, and some of those have the same name.
+    RepeatedHeaders,
+    /// All keys are in one partition.
+    SkewedKeys,
 }
 
 /// A pattern for the actions that `records` defines.
@@ -142,6 +150,9 @@ macro_rules! record_actions {
             | Action::RepeatedInput
             | Action::Retention
             | Action::ElectionInBacklog
+            | Action::SmallBatches
+            | Action::RepeatedHeaders
+            | Action::SkewedKeys
     };
 }
 pub(super) use record_actions;
@@ -229,7 +240,13 @@ impl Action {
             | LargeRecord
             | CompactedInput
             | AbortedTransactions
-            | RepeatedInput => Properties::new(Impact::None),
+            | RepeatedInput
+            | SmallBatches
+            | RepeatedHeaders
+            | SkewedKeys => Properties::new(Impact::None),
+            Slow => {
+                Properties::new(Impact::None).seconds(OUTAGE_SECONDS).variant_of(&[SlowResponse])
+            }
             BrokerCrash | Failover => Properties::new(Impact::MovesLeaders),
             Hold | HoldAll | SlowBroker => Properties::new(Impact::DelaysOutput),
             Outage => Properties::new(Impact::DelaysOutput).seconds(OUTAGE_SECONDS),
@@ -261,6 +278,11 @@ impl Action {
         self == skipped || self.properties().variant_of.contains(&skipped)
     }
 
+    /// Returns whether it lasts for the `seconds` of its fault.
+    pub const fn has_length(self) -> bool {
+        self.properties().seconds.is_some()
+    }
+
     pub const fn kills(self) -> bool {
         matches!(self.properties().impact, Impact::Kills)
     }
@@ -287,6 +309,20 @@ impl Action {
     /// Returns whether it decides how many inputs arrive, and when.
     pub const fn is_workload(self) -> bool {
         matches!(self, Action::SteadyInput | Action::Backlog)
+    }
+
+    /// Returns whether it changes how the batches of inputs are encoded.
+    pub const fn changes_batches(self) -> bool {
+        use Action::*;
+        matches!(
+            self,
+            LargeBatches
+                | SmallBatches
+                | Compression
+                | EmptyHeader
+                | RepeatedHeaders
+                | CompactedInput
+        )
     }
 
     /// Returns whether it chooses the command with which instances start.

@@ -70,7 +70,10 @@ impl Action {
             | LargeBatches
             | Compression
             | EmptyHeader
-            | CommittedTransactions => Class::Load,
+            | CommittedTransactions
+            | SmallBatches
+            | RepeatedHeaders
+            | SkewedKeys => Class::Load,
             Terminate | Join | RollingReplacement | ScaleOutAndIn | BrokerRestart
             | ElectionInBacklog | Upgrade | Rollback => Class::Deploys,
             Race | Lag => Class::Races,
@@ -80,7 +83,7 @@ impl Action {
             FatalError | ServerError | LoseResponse | Overtake | Rebalance | RetriableError
             | Failover | Hold | HoldAll | SlowBroker | RepeatedError | Fence | DelayedFailover
             | SerializationFailure | HttpError | Disconnect | SlowResponse | LockTimeout
-            | UnknownCommit | PartialFailure => Class::Errors,
+            | UnknownCommit | PartialFailure | Slow => Class::Errors,
             Outage | RegistryOutage | ReadOnly | LongOutage | KafkaOutage | Silence
             | KafkaSilence | SlowCall | QuietPeriod | ReplacedPrimary => Class::Outages,
             MalformedRecord | EmptyRecord | NullRecord | LargeRecord => Class::BadRecords,

@@ -1,6 +1,7 @@
 //! Describes faults in words.
 
 use std::fmt::{self, Display, Formatter};
+use std::time::Duration;
 
 use seedlog::message::Api;
 use seedlog_catalog::stores::{S3, STORES};
@@ -128,6 +129,18 @@ impl Fault {
             Action::SlowResponse | Action::SlowCall => {
                 format!("the response to one {request} of {name} took {seconds} s")
             }
+            Action::Slow => {
+                let source = self.call.as_ref().map_or(format!("for {api}{target}"), |point| {
+                    format!("of {}", point.dependency)
+                });
+                let latency = describe_millis(self.latency());
+                format!("for {seconds} s, each response {source} reached {name} {latency} late")
+            }
+            Action::Hold if self.millis.is_some() => {
+                let side = if self.when == When::After { "the response to " } else { "" };
+                let time = describe_millis(self.latency());
+                format!("{side}one {request} of {name} was delayed by {time}")
+            }
             Action::Hold => format!("one {request} of {name} was delayed in the network"),
             Action::HoldAll => format!("every {request} of {name} was delayed in the network"),
             Action::SlowBroker => {
@@ -203,6 +216,13 @@ impl Fault {
                 (_, When::After | When::EarlyCommit) => format!("{name} got {error} {moment}"),
             },
         }
+    }
+}
+
+fn describe_millis(time: Duration) -> String {
+    match time.as_millis() {
+        millis @ ..2_000 => format!("{millis} ms"),
+        _ => format!("{} s", time.as_secs()),
     }
 }
 

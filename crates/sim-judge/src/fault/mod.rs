@@ -8,6 +8,7 @@ mod call;
 mod class;
 mod defect;
 mod describe;
+mod errors;
 pub mod load;
 mod model;
 mod parse;
@@ -24,6 +25,7 @@ pub use self::call::{CallPoint, OtherHandler};
 pub use self::class::Class;
 pub use self::defect::{Defect, MAX_PADDED_BYTES};
 pub use self::describe::describe_all;
+pub use self::errors::{REPLICATION_ERRORS, retriable_errors};
 pub use self::load::Workload;
 pub use self::model::{
     CallKind, Effect, Extent, Failure, KafkaFailure, OVERTAKEN_ERROR, ParsedFault, Trigger,
@@ -61,6 +63,10 @@ const FAILOVER_SECONDS: u64 = 3;
 const HOLD_SECONDS: u64 = 6;
 /// Longer than the longest usual timeouts, such as the ten minutes of `connections.max.idle.ms`.
 const LONG_SECONDS: u64 = 660;
+
+/// The most by which `slow` delays a response, and its default.
+pub const MAX_SLOW_MILLIS: u64 = 10_000;
+const SLOW_MILLIS: u64 = 500;
 
 /// The time between SIGTERM and SIGKILL in a deploy, which is the default of Kubernetes.
 pub const DEPLOY_GRACE: Duration = Duration::from_secs(30);
@@ -122,6 +128,12 @@ pub struct Fault {
     /// Whether the next step of an entity may go to another partition while a handler is delayed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overlaps_steps: bool,
+    /// The name of the error that Kafka returns, instead of the usual one for the request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// How late a message is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub millis: Option<u64>,
 }
 
 /// The kind of request at which a fault fires.
@@ -224,7 +236,10 @@ pub enum When {
 impl Fault {
     /// Returns whether it leaves the application or the cluster changed.
     pub fn affects_later_rounds(&self) -> bool {
-        self.action.adds_instance() || self.action.changes_version() || self.partitions.is_some()
+        self.action.adds_instance()
+            || self.action.changes_version()
+            || self.action == Action::SkewedKeys
+            || self.partitions.is_some()
     }
 
     pub fn new(action: Action, process: &str, when: When, request: impl Into<Target>) -> Fault {
@@ -250,6 +265,8 @@ impl Fault {
             partitions: None,
             other: None,
             overlaps_steps: false,
+            error: None,
+            millis: None,
         }
     }
 
@@ -271,6 +288,11 @@ impl Fault {
         Duration::from_secs(seconds.unwrap_or(OUTAGE_SECONDS))
     }
 
+    /// Returns how late `slow` makes each response, or `hold` one message if it has `millis`.
+    pub fn latency(&self) -> Duration {
+        Duration::from_millis(self.millis.unwrap_or(SLOW_MILLIS))
+    }
+
     /// Returns the time between SIGTERM and SIGKILL, unless it is that of the supervisor.
     pub fn grace(&self) -> Option<Duration> {
         self.seconds.map(Duration::from_secs).or(self.request.is_none().then_some(DEPLOY_GRACE))
@@ -278,7 +300,7 @@ impl Fault {
 
     /// Returns whether it lasts a minute or more.
     pub fn is_long(&self) -> bool {
-        self.action.properties().seconds.is_some() && self.duration() >= Duration::from_secs(60)
+        self.action.has_length() && self.duration() >= Duration::from_secs(60)
     }
 
     /// Returns whether Kafka or another dependency is unavailable for its duration.

@@ -46,7 +46,8 @@ pub enum CallKind {
     Tcp,
 }
 
-/// Each effect but `Fail` and `KafkaOutage` begins by holding the message at which it fires.
+/// Each effect except `Fail`, `Slow` and `KafkaOutage` begins by holding the message at which it
+/// fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
     Kill,
@@ -66,6 +67,11 @@ pub enum Effect {
     HoldAll,
     HoldAndKill(Duration),
     SlowResponse(Duration),
+    /// During a period, each response is late by some latency.
+    Slow {
+        latency: Duration,
+        period: Duration,
+    },
     Silence(Duration),
     KafkaSilence(Duration),
     KafkaOutage(Duration),
@@ -161,6 +167,7 @@ impl Effect {
             | Effect::Fail(_, Extent::Once) => Some(1),
             Effect::Fail(_, Extent::Attempts(count)) => Some(count),
             Effect::HoldAll
+            | Effect::Slow { .. }
             | Effect::Lag(_)
             | Effect::RollingReplacement
             | Effect::ScaleOutAndIn

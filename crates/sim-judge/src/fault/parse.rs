@@ -9,8 +9,8 @@ use seedlog_catalog::stores::store_named;
 use super::Action::{self, *};
 use super::action::record_actions;
 use super::{
-    ATTEMPTS, CallKind, Effect, Extent, Failure, Fault, KafkaFailure, ParsedFault, RecordFault,
-    Target, Trigger, When, Workload,
+    ATTEMPTS, CallKind, Effect, Extent, Failure, Fault, KafkaFailure, MAX_SLOW_MILLIS, ParsedFault,
+    RecordFault, Target, Trigger, When, Workload, retriable_errors,
 };
 use crate::call::ErrorKind;
 
@@ -46,20 +46,29 @@ pub enum InvalidFault {
     State,
     #[error("test.fault: other and overlaps-steps apply only to the action race; remove them")]
     Other,
+    #[error("test.fault: millis must be 1 to 600000 for hold, and 1 to 10000 for slow")]
+    Millis,
+    #[error("test.fault: error applies only to retriable-error and outage at a request to Kafka")]
+    UnusedError,
+    #[error("test.fault: Kafka does not return {name:?} at that moment; set error to {known}")]
+    UnknownError { name: String, known: String },
     #[error("test.fault: lag needs a topic")]
     Topic,
     #[error("test.fault: {key} must be {min} to {max}")]
     Range { key: &'static str, min: usize, max: usize },
 }
 
+const MAX_HOLD_MILLIS: u64 = 600_000;
+
 impl Fault {
     pub fn parse(&self) -> Result<ParsedFault, InvalidFault> {
         self.check_values()?;
+        let error = self.chosen_error()?;
         self.of_other_handler().map(|other| other.parse()).transpose()?;
         let trigger = self.trigger()?;
         let effect = match &trigger {
             Trigger::Inputs => self.effect_without_request()?,
-            Trigger::Request { .. } | Trigger::EarlyCommit => self.effect_at_request(),
+            Trigger::Request { .. } | Trigger::EarlyCommit => self.effect_at_request(error),
             Trigger::Call { kind, .. } => self.effect_at_call(*kind),
             Trigger::Registry { .. } if self.action == Silence => {
                 Some(Effect::Silence(self.duration()))
@@ -96,7 +105,13 @@ impl Fault {
             Some(_) => false,
             None => self.action != HttpError,
         };
-        if self.call.is_some() && !is_status_valid {
+        let max_millis = if self.action == Hold { MAX_HOLD_MILLIS } else { MAX_SLOW_MILLIS };
+        let are_millis_valid = self.millis.is_none_or(|millis| {
+            matches!(self.action, Hold | Slow) && (1..=max_millis).contains(&millis)
+        });
+        if !are_millis_valid {
+            Err(InvalidFault::Millis)
+        } else if self.call.is_some() && !is_status_valid {
             Err(InvalidFault::Status)
         } else if self.partition.is_some_and(|index| index < 0 || !has_partitions) {
             Err(InvalidFault::Partition)
@@ -117,6 +132,24 @@ impl Fault {
         } else {
             Ok(())
         }
+    }
+
+    fn chosen_error(&self) -> Result<Option<ErrorCode>, InvalidFault> {
+        let Some(name) = &self.error else { return Ok(None) };
+        let api = self.request.api().filter(|_| matches!(self.action, RetriableError | Outage));
+        let errors = api.map(|api| retriable_errors(api, self.when)).unwrap_or_default();
+        if let Some(error) = errors.iter().find(|error| error.name().eq_ignore_ascii_case(name)) {
+            return Ok(Some(*error));
+        } else if errors.is_empty() {
+            return Err(InvalidFault::UnusedError);
+        }
+        let known = Vec::from_iter(errors.iter().map(|error| error.name())).join(" or ");
+        Err(InvalidFault::UnknownError { name: name.clone(), known })
+    }
+
+    fn slow(&self) -> Option<Effect> {
+        let effect = Effect::Slow { latency: self.latency(), period: self.duration() };
+        (self.when == When::After).then_some(effect)
     }
 
     fn trigger(&self) -> Result<Trigger, InvalidFault> {
@@ -184,7 +217,7 @@ impl Fault {
         })
     }
 
-    fn effect_at_request(&self) -> Option<Effect> {
+    fn effect_at_request(&self, error: Option<ErrorCode>) -> Option<Effect> {
         let api = self.request.api()?;
         let is_before = self.when == When::Before;
         let is_before_produce = is_before && api == Api::Produce;
@@ -200,7 +233,8 @@ impl Fault {
             Lag => (self.when == When::After && api == Api::Fetch)
                 .then_some(Effect::Lag(self.duration())),
             Join => (!is_before && api == Api::Fetch).then_some(Effect::Join),
-            Hold => is_before.then_some(Effect::HoldOne),
+            Hold => (is_before || (has_rule && self.millis.is_some())).then_some(Effect::HoldOne),
+            Slow => self.slow(),
             RollingReplacement => is_before_produce.then_some(Effect::RollingReplacement),
             ScaleOutAndIn => is_before_produce.then_some(Effect::ScaleOutAndIn),
             DelayedFailover => {
@@ -223,6 +257,7 @@ impl Fault {
                 } else {
                     failure_after(self.action, api)
                 };
+                let failure = failure.map(|usual| error.map_or(usual, KafkaFailure::Error));
                 Some(Effect::Fail(Failure::Kafka(failure?), self.extent()))
             }
             RegistryOutage
@@ -270,6 +305,7 @@ impl Fault {
             Terminate => Some(Effect::Terminate),
             Pause => Some(self.pause()),
             Race => Some(Effect::Race),
+            Slow => self.slow(),
             Hold => is_before.then_some(Effect::HoldOne),
             RollingReplacement => is_before.then_some(Effect::RollingReplacement),
             ScaleOutAndIn => is_before.then_some(Effect::ScaleOutAndIn),

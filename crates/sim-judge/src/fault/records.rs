@@ -20,6 +20,9 @@ pub enum RecordFault {
     RepeatedInput,
     Retention,
     ElectionInBacklog,
+    SmallBatches,
+    RepeatedHeaders,
+    SkewedKeys,
 }
 
 impl RecordFault {
@@ -42,6 +45,9 @@ impl RecordFault {
             Action::RepeatedInput => RecordFault::RepeatedInput,
             Action::Retention => RecordFault::Retention,
             Action::ElectionInBacklog => RecordFault::ElectionInBacklog,
+            Action::SmallBatches => RecordFault::SmallBatches,
+            Action::RepeatedHeaders => RecordFault::RepeatedHeaders,
+            Action::SkewedKeys => RecordFault::SkewedKeys,
             other => unreachable!("{other:?} does not change records"),
         })
     }
@@ -67,6 +73,9 @@ pub(super) fn describe(fault: &Fault, name: &str) -> String {
             return format!("inputs arrived and their leaders moved while {name} was down");
         }
         Action::LargeBatches => "inputs in large batches",
+        Action::SmallBatches => "each input in a batch of its own",
+        Action::RepeatedHeaders => "inputs with many unknown headers, some with the same name",
+        Action::SkewedKeys => "all inputs in one partition",
         Action::Compression => "inputs that were compressed with gzip",
         Action::EmptyHeader => "inputs with an unknown, empty header",
         Action::CommittedTransactions => "inputs from committed transactions",

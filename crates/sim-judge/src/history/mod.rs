@@ -380,6 +380,13 @@ pub struct Start {
     pub is_at_end: bool,
 }
 
+/// How often in a row an instance has received the records from one offset on.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Refetches {
+    pub offset: i64,
+    pub count: usize,
+}
+
 /// What an instance has sent to the cluster.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Client {
@@ -389,6 +396,8 @@ pub struct Client {
     /// The offset of its latest fetch from each partition.
     pub positions: BTreeMap<Partition, i64>,
     pub starts: BTreeMap<Partition, Start>,
+    #[serde(skip)]
+    pub refetches: BTreeMap<Partition, Refetches>,
     /// When it last sent each kind of request, and a fetch for each partition.
     pub last_requests: BTreeMap<Api, Instant>,
     pub last_fetches: BTreeMap<Partition, Instant>,

@@ -101,6 +101,9 @@ impl Case {
             {
                 duration += fault.duration();
             }
+            if fault.action == Action::Hold && fault.millis.is_some() {
+                duration += fault.latency();
+            }
             if fault.awaits_lookup() {
                 duration += lookup_timeout(&baseline.history) / 2;
             }

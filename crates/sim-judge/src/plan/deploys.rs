@@ -28,7 +28,7 @@ impl Planner<'_> {
         cases
     }
 
-    fn deploys_of(&self, process: &str) -> Vec<Case> {
+    pub(super) fn deploys_of(&self, process: &str) -> Vec<Case> {
         let history = &self.baseline.history;
         let at_write = with_grace(self.with_work(process, Terminate));
         let at_fetch = self.at_first_of(process, &[Api::Fetch], Terminate).map(with_grace);

@@ -122,7 +122,7 @@ impl Planner<'_> {
         Fault { inputs: (!self.actions.contains(&Backlog)).then_some(0), ..downtime }
     }
 
-    fn has_input_topics(&self) -> bool {
+    pub(super) fn has_input_topics(&self) -> bool {
         self.baseline.history.inputs()[0].submission.is_none()
     }
 
@@ -186,7 +186,7 @@ impl Planner<'_> {
     }
 
     /// A consumer outside a group may have a fixed list of partitions.
-    fn accepts_partitions(&self) -> bool {
+    pub(super) fn accepts_partitions(&self) -> bool {
         let history = &self.baseline.history;
         let mut processes = history.clients.keys().map(|instance| instance.process());
         processes.all(|process| history.is_member(process) || !history.is_consumer(process))

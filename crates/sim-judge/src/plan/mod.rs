@@ -3,6 +3,7 @@
 mod aim;
 mod calls;
 mod case;
+mod chain;
 mod combined;
 mod deploys;
 mod load;
@@ -22,11 +23,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use seedlog::message::Api;
-use seedlog::rng::Rng;
 
 pub use self::aim::{has_state, lets_pass, states_at_kill};
 use self::calls::{CallGroup, main_calls};
 pub use self::case::{Case, Position};
+use self::chain::Chains;
+pub use self::chain::includes;
 use self::order::{Ranked, Tier};
 pub use self::races::{may_be_reply, race_at};
 pub use self::records::Obstacle;
@@ -39,7 +41,7 @@ use crate::baseline::Baseline;
 use crate::expiry::Locks;
 use crate::fault::Action::{self, *};
 use crate::fault::When::{self, After, Before};
-use crate::fault::{Class, DATA_APIS, Fault, InvalidFault};
+use crate::fault::{Class, Fault, InvalidFault};
 use crate::history::{Destination, History, RequestKind};
 use crate::pace::Pace;
 use crate::rules::Rule;
@@ -51,19 +53,20 @@ pub struct Plan {
     pub omitted: Vec<String>,
     scope: Scope,
     actions: Vec<Action>,
-    /// The faults from which pairs are drawn.
+    /// The main fault of each case that has only one.
     singles: Vec<Fault>,
-    /// The pairs that were drawn.
-    pairs: BTreeSet<Vec<Fault>>,
+    chains: Option<Chains>,
+    /// The number of chains that run with the essential cases.
+    pub early_chains: usize,
     /// The requests of recoveries that have got their faults.
     recoveries: BTreeSet<recovery::Point>,
-    rng: Rng,
 }
 
 /// A start that takes longer than this is worth avoiding.
 pub const SLOW_START: Duration = Duration::from_secs(2);
-/// How often a pair is drawn before the plan counts as having no new one.
-const PAIR_DRAWS: usize = 500;
+/// The chains of a search that ends with its essential cases, and of one with slow starts.
+const EARLY_CHAINS: u64 = 8;
+const EARLY_CHAINS_WITH_SLOW_START: u64 = 4;
 
 impl Plan {
     pub fn new(baseline: &Baseline, scope: &Scope) -> Plan {
@@ -73,13 +76,17 @@ impl Plan {
             scope: scope.clone(),
             actions: scope.actions(baseline),
             singles: Vec::new(),
-            pairs: BTreeSet::new(),
+            chains: None,
+            early_chains: 0,
             recoveries: BTreeSet::new(),
-            rng: Rng::from_number(scope.seed ^ (scope.shard.index << 32)),
         };
         let planner = Planner::new(baseline, scope, &plan.actions);
         let mut ranked = planner.single_faults(&mut plan.omitted);
         plan.singles = ranked.iter().map(|entry| entry.case.main_fault().clone()).collect();
+        plan.chains = (!scope.skips_chains).then(|| Chains::new(&planner, &plan.singles));
+        let is_slow = baseline.timing.startup > SLOW_START;
+        let chains = if is_slow { EARLY_CHAINS_WITH_SLOW_START } else { EARLY_CHAINS };
+        plan.early_chains = chains.div_ceil(scope.shard.count).try_into().unwrap_or(0);
         ranked.extend(planner.pairs());
         let repeated: Vec<Case> =
             ranked.iter().flat_map(|entry| planner.under_load(&entry.case)).collect();
@@ -113,27 +120,14 @@ impl Plan {
             && case.faults.iter().all(|fault| self.actions.contains(&fault.action))
     }
 
-    /// Draws a new pair of faults. The second fires as soon as it can after the first.
-    pub fn pair(&mut self) -> Option<Case> {
-        // An outage, or the wait for a lookup, would take most of the time.
-        let singles: Vec<&Fault> = (self.singles.iter())
-            .filter(|fault| fault.seconds.is_none() && !fault.awaits_lookup())
-            .filter(|fault| self.scope.classes.contains(&fault.action.class()))
-            .collect();
-        let firsts: Vec<&Fault> =
-            singles.iter().copied().filter(|fault| is_at_data(fault) && !fault.last).collect();
-        if firsts.is_empty() {
-            return None;
-        }
-        (0..PAIR_DRAWS).find_map(|_| {
-            let first = self.rng.pick(&firsts);
-            let second = self.rng.pick(&singles);
-            // Only a new instance repeats the requests of the start.
-            let can_follow = second.after_inputs > 0 || first.action.starts_instance();
-            let faults =
-                vec![first.clone(), Fault { after_inputs: 0, last: false, ..second.clone() }];
-            (can_follow && self.pairs.insert(faults.clone())).then(|| Case::optional(faults))
-        })
+    /// Draws a new chain of faults. `begins_trial` says whether it is the first round of a trial.
+    pub fn chain(&mut self, begins_trial: bool) -> Option<Case> {
+        self.chains.as_mut()?.draw(begins_trial)
+    }
+
+    /// Keeps later chains from repeating the faults of a failure.
+    pub fn avoid(&mut self, faults: &[Fault]) {
+        self.chains.iter_mut().for_each(|chains| chains.avoid(faults));
     }
 
     /// Lets the successor of a paused instance start first. Its migrations may need the locks that
@@ -183,10 +177,6 @@ impl Plan {
         cases.retain(|case| self.allows(case));
         cases
     }
-}
-
-fn is_at_data(fault: &Fault) -> bool {
-    fault.call.is_some() || DATA_APIS.iter().any(|api| fault.request == *api)
 }
 
 fn fault_at(kind: &RequestKind, action: Action, when: When) -> Fault {

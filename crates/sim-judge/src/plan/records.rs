@@ -51,7 +51,9 @@ impl Obstacle {
             return Some(Obstacle::NoTopic);
         }
         match fault {
-            RecordFault::AddPartitions(_) | RecordFault::AbortedTransactions
+            RecordFault::AddPartitions(_)
+            | RecordFault::AbortedTransactions
+            | RecordFault::SkewedKeys
                 if history.steps.exist() =>
             {
                 Some(Obstacle::Steps)
@@ -65,12 +67,14 @@ impl Obstacle {
                 let are_valid = defects.iter().copied().all(Defect::has_valid_value);
                 (has_totals || (are_valid && baseline.is_check_only())).then_some(Obstacle::Totals)
             }
-            RecordFault::AddPartitions(_) | RecordFault::AbortedTransactions
+            RecordFault::AddPartitions(_)
+            | RecordFault::AbortedTransactions
+            | RecordFault::SkewedKeys
                 if !baseline.can_repeat =>
             {
                 Some(Obstacle::FixedSequence)
             }
-            RecordFault::AddPartitions(_) => {
+            RecordFault::AddPartitions(_) | RecordFault::SkewedKeys => {
                 let mut topics = history.inputs().iter().map(|trace| &trace.partition.topic);
                 let has_several = topics.any(|topic| *topic != first.partition.topic);
                 (has_several || !history.preloaded.is_empty()).then_some(Obstacle::Join)
@@ -83,6 +87,8 @@ impl Obstacle {
             }
             RecordFault::ElectionInBacklog
             | RecordFault::LargeBatches
+            | RecordFault::SmallBatches
+            | RecordFault::RepeatedHeaders
             | RecordFault::Compression
             | RecordFault::EmptyHeader
             | RecordFault::CommittedTransactions
@@ -120,7 +126,7 @@ impl Planner<'_> {
         [essential, further].concat()
     }
 
-    fn obstacle(&self, fault: &Fault) -> Option<Obstacle> {
+    pub(super) fn obstacle(&self, fault: &Fault) -> Option<Obstacle> {
         let Effect::Records(parsed) = fault.parse().ok()?.effect else { return None };
         let is_too_slow =
             fault.action == AddPartitions && !self.baseline.history.clock.is_simulated();

@@ -93,7 +93,7 @@ impl Planner<'_> {
             // These have a few cases of their own.
             (
                 LongOutage | KafkaOutage | Silence | KafkaSilence | Downtime | QuietPeriod
-                | DelayedFailover | RollingReplacement | ScaleOutAndIn | Lag,
+                | DelayedFailover | RollingReplacement | ScaleOutAndIn | Lag | Slow,
                 _,
             ) => false,
             (_, api) if is_middle && LOOKUP_APIS.contains(&api) => {

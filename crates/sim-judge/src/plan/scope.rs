@@ -35,6 +35,8 @@ pub struct Scope {
     pub upgraded: Vec<String>,
     pub classes: Vec<Class>,
     pub skipped: Vec<Action>,
+    pub skips_long_faults: bool,
+    pub skips_chains: bool,
     /// The faults that the cluster rules out. The caller reports them.
     pub impossible: Vec<Action>,
     pub shard: Shard,

@@ -131,6 +131,7 @@ pub fn diagnosis(row: &Row, violation: Violation) -> Diagnosis {
         Violation::Check => judgment.has_check_failed,
         Violation::Invariant(_) | Violation::Copies => judgment.violated_invariant.is_some(),
         Violation::Claim(kind) => judgment.count(kind) > 0,
+        Violation::Recovery => unreachable!("a slow recovery has no cause"),
     };
     assert!(has_occurred, "{:?}: {judgment:?}", row.cause);
     diagnose(&baseline, &builder.history, &judgment, violation)

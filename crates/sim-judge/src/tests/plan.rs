@@ -89,10 +89,10 @@ fn what_is_left_out_is_named() {
     let scope =
         Scope { is_replicated: false, has_fixed_port: true, skipped: vec![Kill], ..plan_scope() };
     let mut plan = Plan::new(&copier(), &scope);
-    let pairs: Vec<Case> = (0..200).filter_map(|_| plan.pair()).collect();
-    let mut faults = plan.cases.iter().chain(&pairs).flat_map(|case| &case.faults);
+    let chains: Vec<Case> = (0..200).filter_map(|_| plan.chain(true)).collect();
+    let mut faults = plan.cases.iter().chain(&chains).flat_map(|case| &case.faults);
     assert!(faults.all(|it| !matches!(it.action, Kill | Pause | Join | BrokerCrash | Failover)));
-    assert_eq!((plan.omitted.len(), pairs.len()), (3, 200));
+    assert_eq!((plan.omitted.len(), chains.len()), (3, 200));
 }
 
 #[test]
@@ -335,8 +335,8 @@ fn a_chosen_class_has_essential_cases_and_no_others_run() {
         for class in Class::DEFAULT.into_iter().filter(|class| *class != Class::Races) {
             let mut plan = plan_of(&baseline, &[class]);
             assert!(plan.cases[0].is_essential, "{class:?}");
-            let pairs: Vec<Case> = std::iter::from_fn(|| plan.pair()).take(20).collect();
-            for case in plan.cases.iter().chain(&pairs) {
+            let chains: Vec<Case> = std::iter::from_fn(|| plan.chain(true)).take(20).collect();
+            for case in plan.cases.iter().chain(&chains) {
                 assert_eq!(case.class(), class);
                 assert!(case.faults.iter().all(|fault| fault.parse().is_ok()), "{case:?}");
             }

@@ -137,6 +137,8 @@ pub enum Violation {
     /// More competing copies of a step have succeeded than do one after another.
     Copies,
     Claim(Kind),
+    /// The application took longer to catch up than the claim `recovery` allows.
+    Recovery,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -218,7 +220,8 @@ impl Judgment {
             | Violation::Check
             | Violation::Claim(Kind::Lost) => true,
             Violation::Claim(Kind::Changed) => self.has_wrong_state(),
-            Violation::Claim(Kind::Duplicated | Kind::Reordered | Kind::Stuck) => false,
+            Violation::Claim(Kind::Duplicated | Kind::Reordered | Kind::Stuck)
+            | Violation::Recovery => false,
         })
     }
 

@@ -15,6 +15,7 @@ const FASTEST_LEVEL: i32 = 1;
 /// `max_bytes` is the limit of the topic.
 pub fn group(records: Vec<Input>, format: BatchFormat, max_bytes: usize) -> Vec<Vec<Input>> {
     let limit = if format.is_large { max_bytes } else { max_bytes.min(USUAL_BATCH_BYTES) };
+    let limit = if format.is_small && !format.is_compacted { 0 } else { limit };
     let groups = if format.is_compacted { with_superseded(records) } else { vec![records] };
     groups.into_iter().flat_map(|records| split(records, limit)).collect()
 }

@@ -30,11 +30,10 @@ pub use status::LookupTimes;
 pub use status::{ClusterStatus, OpenTransaction, may_bring_work};
 
 /// The session timeout of a member of a KIP-848 group, which the broker sets.
-const CONSUMER_SESSION_TIMEOUT: Duration = Duration::from_secs(45);
 
 pub fn session_timeout(history: &History, instance: &str) -> Duration {
     let requested = history.clients.get(instance).and_then(|client| client.session_timeout);
-    requested.unwrap_or(CONSUMER_SESSION_TIMEOUT)
+    requested.unwrap_or(crate::recovery::DEFAULT_SESSION_TIMEOUT)
 }
 
 /// A rule has fired at a message of an instance.

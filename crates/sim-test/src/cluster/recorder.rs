@@ -433,6 +433,13 @@ impl<'a> Recorder<'a> {
         for ((partition, requested), result) in partitions.zip(&response.partitions) {
             let fetch = Fetch { at: seen.at, by: by.clone(), topic: partition.topic.clone() };
             let from = requested.fetch_offset.0;
+            if !result.records.chunks().is_empty()
+                && let Some(client) = history.observed.clients.get_mut(&by)
+            {
+                let refetches = client.refetches.entry(partition.clone()).or_default();
+                refetches.count = if refetches.offset == from { refetches.count + 1 } else { 0 };
+                refetches.offset = from;
+            }
             for (header, batch) in
                 result.records.chunks().iter().flat_map(record::batches).flatten()
             {

@@ -101,7 +101,8 @@ impl Rule {
         let calls = if *kind == CallKind::Commit { &message.commits } else { &message.calls };
         let mut calls =
             calls.iter().filter(|call| has_work(call) && self.fault.is_possible_at(call));
-        if self.outage().is_some() || self.is_silent() {
+        let is_slow = self.hits > 0 && matches!(self.fault.effect, Effect::Slow { .. });
+        if self.outage().is_some() || self.is_silent() || is_slow {
             self.fault.error_kind().is_none_or(|kind| message.can_fail_with(kind))
         } else if self.hits > 0 && self.fault.effect.failure().is_some() {
             calls.any(|call| point.has_operation_of(call))
@@ -176,9 +177,12 @@ impl Rules {
     pub fn apply(&self, message: &Message<'_>) -> ProxyAction {
         let mut rules = lock(&self.rules);
         let is_holding = |name: &String| rules[name].hits > 0 && rules[name].on_release.is_none();
-        let found = (rules.iter()).find(|(_, rule)| {
+        let matching = (rules.iter()).filter(|(_, rule)| {
             rule.follows.as_ref().is_none_or(is_holding) && rule.matches(message)
         });
+        // A slow dependency can still have other faults.
+        let found =
+            matching.min_by_key(|(_, rule)| matches!(rule.fault.effect, Effect::Slow { .. }));
         let Some(name) = found.map(|(name, _)| name.clone()) else { return ProxyAction::Deliver };
         let rule = rules.get_mut(&name).expect("the rule was just found");
         if rule.passed < rule.fault.after_calls {
@@ -195,6 +199,12 @@ impl Rules {
         match rule.fault.effect.failure() {
             Some(Failure::Status(status)) => ProxyAction::Fail(status),
             Some(failure) => failure.kind().map_or(ProxyAction::Close, ProxyAction::FailStore),
+            None if let Effect::Slow { latency, .. } = rule.fault.effect => {
+                let is_slow =
+                    |rules: &mut BTreeMap<String, Rule>| rules[&name].on_release.is_none();
+                drop(self.ended.wait_timeout_while(rules, latency, is_slow));
+                ProxyAction::Deliver
+            }
             None => self.hold(rules, &name),
         }
     }

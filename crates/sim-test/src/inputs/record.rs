@@ -41,6 +41,8 @@ pub enum RecordKind {
 pub struct BatchFormat {
     /// Whether a batch may be as large as the topic allows.
     pub is_large: bool,
+    /// Whether each record has its own batch.
+    pub is_small: bool,
     pub is_compressed: bool,
     pub is_transactional: bool,
     /// Whether the offsets have the gaps that compaction leaves.

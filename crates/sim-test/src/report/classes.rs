@@ -63,13 +63,13 @@ impl Summary {
         let mut has_unjudged = false;
         let entries = results.coverage.entries.iter().enumerate();
         for (id, entry) in entries.filter(|(_, entry)| entry.case.class() == class) {
-            planned += usize::from(!entry.is_random);
+            planned += usize::from(!entry.is_chain);
             if !entry.status.is_covered() {
-                missing += u64::from(entry.case.is_essential);
+                missing += u64::from(entry.is_required());
                 has_unjudged |= entry.status == Status::Missed(Miss::Unjudged);
                 continue;
             }
-            covered += usize::from(!entry.is_random);
+            covered += usize::from(!entry.is_chain);
             is_complete &= entry.status != Status::Violated;
             if let Some(measurement) = results.measurements.get(&id) {
                 worst.include(measurement);

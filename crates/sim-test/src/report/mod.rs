@@ -31,7 +31,7 @@ use crate::claim::Kind;
 use crate::code::Place;
 use crate::conclusion::Pass;
 use crate::coverage::{Coverage, Example};
-use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, outline};
+use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, framework_name, outline};
 use crate::fault::{Class, Fault, describe_all};
 use crate::history::describe_duration;
 use crate::invariant::Condition;
@@ -54,6 +54,8 @@ const LAST_LINES: usize = 10;
 const MIN_LABEL_WIDTH: usize = 8;
 const COUNTS: &str =
     "the first line counts one trial; the table has the most of any fault in any trial";
+
+const MORE: &str = "the search stopped at its first bug; --keep-going lists the distinct ones";
 
 /// A label and its text.
 type Row = (&'static str, String);
@@ -254,7 +256,8 @@ impl Outcome {
                 Culprit::Settings => "the application's settings".into(),
                 Culprit::ClientLibrary => format!("the client library{library}"),
                 Culprit::ApplicationOrClient => {
-                    format!("the application, or its client library{library}")
+                    let framework = framework_name(*software).unwrap_or("a framework that it uses");
+                    format!("the application, {framework}, or its client library{library}")
                 }
             };
             ("culprit", text)
@@ -412,6 +415,10 @@ impl Outcome {
         let topics = results.topics.as_ref().and_then(|topics| topics.summary.clone());
         outcome.rows.extend(topics.map(|text| ("topics", text)));
         outcome.rows.extend(rows::overview(test, &results));
+        outcome.further.extend(findings.iter().skip(1).map(|it| Outcome::of_finding(test, it)));
+        if results.has_plan && outcome.verdict == Verdict::Violated && !test.keep_going {
+            outcome.rows.push(("more", MORE.into()));
+        }
         if findings.is_empty() || test.keep_going {
             let others = undecided.iter().skip(usize::from(findings.is_empty()));
             for Undecided { reason, .. } in others {
@@ -419,7 +426,6 @@ impl Outcome {
             }
             outcome.rows.extend(outcome.totals.classes.incomplete(results.has_doubts));
             outcome.rows.extend(rows::caveats(coverage));
-            outcome.further.extend(findings.iter().skip(1).map(|it| Outcome::of_finding(test, it)));
             let is_shown =
                 findings.is_empty() && undecided.first().is_some_and(|it| it.example.is_some());
             if !is_replay || !is_shown {
@@ -531,6 +537,7 @@ impl Outcome {
                 Violation::Check => "check",
                 Violation::Invariant(_) => "invariant",
                 Violation::Copies => "copies",
+                Violation::Recovery => "recovery",
                 Violation::Claim(kind) => kind.key(),
             };
             json.extend(object(json!({
@@ -587,6 +594,8 @@ fn judged_claims(test: &Settings, results: &Results) -> String {
         .filter(|claim| !is_check_only || matches!(claim.kind, Kind::Changed | Kind::Stuck));
     let mut claims: Vec<String> = judged.map(ToString::to_string).collect();
     claims.extend((is_check_only && test.has_check).then(|| "the check passes".into()));
+    let recovery = baseline.and_then(|baseline| baseline.scope.max_recovery);
+    claims.extend(recovery.map(|time| format!("recovery <= {}", humantime::format_duration(time))));
     let invariants = baseline.into_iter().flat_map(|baseline| &baseline.scope.invariants);
     claims.extend(
         invariants
@@ -635,6 +644,7 @@ fn totals(coverage: &Coverage, time: Duration) -> Map<String, Value> {
         "trials": coverage.trials, "stalled": coverage.stalled_trials, "seconds": time.as_secs(),
         "covered": coverage.entries.iter().filter(|it| it.status.is_covered()).count(),
         "coverage": shares.collect::<Value>(), "missed": missed.collect::<Value>(),
+        "chains": coverage.share().chains, "reactions": coverage.reactions.count(),
         "trials_with": Map::from_iter(trials_with), "inputs": coverage.inputs,
         "not_judged": Map::from_iter(not_judged),
     }))

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::time::Duration;
 
 use seedlog_sim_run::delivery::{counted, thousands};
 use seedlog_sim_run::print::seconds;
@@ -16,6 +15,7 @@ use crate::fault::{Target, describe_all};
 use crate::history::{Destination, describe_duration};
 use crate::model::Role;
 use crate::plan::Case;
+use crate::reactions::Novelty;
 use crate::search::Results;
 use crate::spec::Test;
 use crate::trial::{End, Finished};
@@ -23,8 +23,8 @@ use crate::verdict::Reason;
 
 /// The most fields that a row lists.
 const MAX_FIELDS: usize = 12;
-/// A recovery of this length gets its own row. The usual session timeouts are shorter.
-const SLOW_RECOVERY: Duration = Duration::from_mins(2);
+/// A search has little left to find if at most one of this many chains shows anything new.
+const EXHAUSTED_RATIO: usize = 20;
 
 /// Describes what the application does without faults.
 pub fn describe_baseline(baseline: &Baseline) -> String {
@@ -175,10 +175,10 @@ pub fn overview(test: &Settings, results: &Results) -> Vec<Row> {
         rows.push(("shared", text));
     }
     if !coverage.entries.is_empty() {
-        let Share { covered, planned, random_pairs } = coverage.share();
+        let Share { covered, planned, chains } = coverage.share();
         let mut text = format!(
             "{covered} of {planned} planned faults, and {}, in {}",
-            counted(number(random_pairs), "random pair"),
+            counted(number(chains), "chain"),
             counted(coverage.trials, "trial")
         );
         if test.shard.count > 1 {
@@ -186,9 +186,34 @@ pub fn overview(test: &Settings, results: &Results) -> Vec<Row> {
                 write!(text, "; this is shard {} of {}", test.shard.index + 1, test.shard.count);
         }
         rows.push(("tested", text));
+        let has_ended_early = !results.findings.is_empty() && !test.keep_going;
+        rows.extend(outlook(coverage).filter(|_| !has_ended_early).map(|text| ("search", text)));
     }
     rows.extend(super::clock::rows(test, results));
     rows
+}
+
+/// Says whether a longer search is likely to find more.
+fn outlook(coverage: &Coverage) -> Option<String> {
+    let Novelty { new, chains } = coverage.reactions.novelty();
+    let Share { covered, planned, .. } = coverage.share();
+    let has_untried = coverage.planned().any(|entry| entry.status == Status::Waiting);
+    let advice = if new * EXHAUSTED_RATIO > chains {
+        "a longer --budget will test more".into()
+    } else if has_untried {
+        format!(
+            "a longer --budget mostly adds the other {}",
+            counted(number(planned - covered), "planned fault")
+        )
+    } else {
+        "a longer --budget is unlikely to find more".into()
+    };
+    (chains > 0).then(|| {
+        format!(
+            "{new} of the last {} led to a new sequence of errors, rebalances and restarts; {advice}",
+            counted(number(chains), "chain")
+        )
+    })
 }
 
 /// Describes the covered faults of each process by their requests.
@@ -214,10 +239,10 @@ pub fn describe_requests(test: &Test, coverage: &Coverage) -> Vec<String> {
 pub fn caveats(coverage: &Coverage) -> Vec<Row> {
     let mut rows: Vec<Row> = coverage.omitted.iter().map(|text| ("missed", text.clone())).collect();
     let mut reasons: BTreeMap<(&'static str, String), u64> = BTreeMap::new();
-    for Entry { status, is_random, .. } in &coverage.entries {
+    for Entry { status, is_chain, .. } in &coverage.entries {
         let reason = match status {
             Status::Skipped(_) => status.detail(),
-            _ if *is_random || status.is_covered() => continue,
+            _ if *is_chain || status.is_covered() => continue,
             Status::Stalled(_) => "the application stalled".into(),
             Status::Waiting | Status::Running => {
                 format!("{}; --budget full tests all", status.detail())
@@ -247,12 +272,15 @@ pub fn caveats(coverage: &Coverage) -> Vec<Row> {
             format!("up to {max} {kind}, after {faults}; --claim {kind}=0 explains it"),
         ));
     }
-    if let Some(longest) = &coverage.longest_recovery
-        && longest.time >= SLOW_RECOVERY
-    {
-        let time = describe_duration(longest.time);
-        let faults = describe_all(&longest.faults);
-        rows.push(("slow", format!("the application needed {time} to catch up after {faults}")));
+    if let Some(slow) = &coverage.slow_recovery {
+        let text = format!(
+            "the application needed {} to catch up after {}; {}; --claim 'recovery<=TIME' sets a \
+             bound",
+            describe_duration(slow.time),
+            describe_all(&slow.faults),
+            slow.describe_explained()
+        );
+        rows.push(("slow", text));
     }
     if coverage.diverted > 0 {
         let destinations = Vec::from_iter(coverage.diverted_to.iter().cloned()).join(", ");

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use seedlog_sim_judge::untested::still_missing;
-use seedlog_sim_run::delivery::{counted, thousands};
+use seedlog_sim_run::delivery::counted;
 use seedlog_sim_run::run::Verdict;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -20,13 +20,12 @@ use crate::unsatisfied::{describe_unsatisfied, unsatisfied_names};
 /// The most missing shards that a message lists.
 const MAX_LISTED: usize = 8;
 
-pub fn describe_share(Share { covered, planned, .. }: Share) -> String {
-    format!(
-        "{} of {}, or {}%",
-        thousands(number(covered)),
-        counted(number(planned), "planned fault"),
-        (covered.saturating_mul(100)).checked_div(planned).unwrap_or(0)
-    )
+pub fn describe_share(Share { covered, chains, .. }: Share) -> String {
+    let planned = counted(number(covered), "planned fault");
+    if chains == 0 {
+        return planned;
+    }
+    format!("{planned} and {} of faults", counted(number(chains), "random chain"))
 }
 
 /// The key `plan` of the JSON.
@@ -34,6 +33,8 @@ pub fn describe_share(Share { covered, planned, .. }: Share) -> String {
 pub struct PlanResult {
     planned: usize,
     covered: usize,
+    #[serde(default)]
+    chains: usize,
     /// It counts from 1.
     shard: u64,
     shards: u64,
@@ -53,12 +54,13 @@ pub struct PlanResult {
 
 impl PlanResult {
     pub fn new(test: &Settings, results: &Results, classes: &ClassTable) -> PlanResult {
-        let Share { covered, planned, .. } = results.coverage.share();
+        let Share { covered, planned, chains } = results.coverage.share();
         let baseline = results.baseline.iter().filter(|_| results.has_plan);
         let untested = classes.uncovered().into_iter().filter(|_| test.names_classes);
         PlanResult {
             planned,
             covered,
+            chains,
             shard: test.shard.index + 1,
             shards: test.shard.count,
             test: format!("{:016x}", test.digest),
@@ -215,6 +217,7 @@ pub fn merge_shards(results: &[ShardResult]) -> Result<MergedShards, ShardError>
     for ShardResult { plan, trials: own_trials, .. } in shards.values() {
         share.covered = share.covered.saturating_add(plan.covered);
         share.planned = share.planned.saturating_add(plan.planned);
+        share.chains = share.chains.saturating_add(plan.chains);
         trials = trials.saturating_add(*own_trials);
     }
     let worst = shards.values().rev().max_by_key(|shard| shard.own_verdict());
@@ -275,6 +278,7 @@ mod tests {
         let plan = PlanResult {
             planned: 10,
             covered: 9,
+            chains: 0,
             shard: number,
             shards: 2,
             test: "a".into(),
@@ -309,7 +313,7 @@ mod tests {
     fn a_test_holds_only_with_a_pass_of_every_shard() {
         let [one, two] = [1, 2].map(|number| shard(number, ShardVerdict::Held));
         let merged = merge_shards(&[two.clone(), one.clone()]).unwrap();
-        assert_eq!(merged.summary, "lost = 0 in 6 trials with 18 of 20 planned faults, or 90%");
+        assert_eq!(merged.summary, "lost = 0 in 6 trials with 18 planned faults");
         assert_eq!(verdict(&[one.clone(), one.clone()]), Verdict::Undecided);
         assert_eq!(verdict(&[one.clone(), shard(2, ShardVerdict::Undecided)]), Verdict::Undecided);
         let mut other = two;

@@ -104,7 +104,7 @@ fn a_slow_recovery_is_named_with_its_fault() {
     let mut coverage = Coverage::new(Plan::new(&baseline, &plan_scope()));
     let mut builder = Builder::new();
     let mut trial = builder.inputs(4).handle(0..4).finish(coverage.take(None).unwrap());
-    for seconds in [45, 600] {
+    for seconds in [25, 600] {
         trial.rounds[0].recovery = Some(Duration::from_secs(seconds));
         coverage.add(&Review::new(&baseline, &trial), None);
         let text = super::rows_text(&super::rows::caveats(&coverage));

@@ -47,6 +47,7 @@ impl<'a> Accounting<'a> {
                 diagnosis: review.diagnose(violation, acceptance.other_input),
                 example,
                 acceptance,
+                is_chain: false,
                 found_after: elapsed,
                 measurement: measurements.get(round).cloned().unwrap_or_default(),
             });

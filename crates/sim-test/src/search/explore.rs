@@ -1,4 +1,4 @@
-//! Runs the planned cases and then random pairs, until one fails repeatedly or the time is up.
+//! Runs the planned cases and random chains, until one fails repeatedly or the time is up.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use super::bugs::{Bugs, add_finding};
 use super::confirm::{Doubtful, InputLimit, Suspect};
 use super::progress::Progress;
 use super::scheduler::{self, Work};
@@ -16,8 +17,7 @@ use crate::baseline::Baseline;
 use crate::blind_spots::{blind_spots, unjudged_order, untested_rules};
 use crate::claim::{Kind, highest_bound};
 use crate::coverage::{Coverage, Extent, Status};
-use crate::diagnosis::{Cause, Diagnosis};
-use crate::fault::{Action, Fault, main_fault};
+use crate::fault::{Fault, describe_all};
 use crate::plan::{Case, SLOW_START};
 use crate::report::{describe_requests, describe_rounds};
 use crate::trial::{Context, Finished, Job, Miss, Schedule, Seed, State, run_with_faults};
@@ -28,10 +28,8 @@ use crate::verdict::Violation;
 /// After a failure, how long the more promising cases before it may go on. One of them may have a
 /// simpler cause.
 const GRACE: Duration = Duration::from_secs(3);
-/// With `--keep-going`, the number of failures with one cause that are kept for confirmation.
-const SUSPECTS_PER_CAUSE: usize = 2;
 
-/// The first failure of a search that stops at one.
+/// The failure that a search confirms next.
 #[derive(Clone, Copy)]
 struct Failure {
     id: usize,
@@ -95,6 +93,14 @@ impl Exploration<'_> {
         let mut coverage = lock(&self.coverage);
         sequence.fill(&mut coverage);
         sequence.next_result(&mut coverage, self.startable())
+    }
+
+    /// Plans the remaining trials again, so that they do not repeat the faults of a known bug.
+    fn avoid(&self, faults: &[Fault]) {
+        let sequence = self.sequence.as_ref().map(lock);
+        let mut coverage = lock(&self.coverage);
+        sequence.into_iter().for_each(|mut sequence| sequence.close(&mut coverage));
+        coverage.avoid(faults);
     }
 
     fn progress(&self) -> String {
@@ -209,37 +215,13 @@ impl Work for Exploration<'_> {
     }
 }
 
-/// What makes two failures the same finding.
-#[derive(PartialEq, Eq)]
-struct Identity {
-    violation: Violation,
-    cause: Cause,
-    /// The main fault, if the cause is unknown.
-    action: Option<Action>,
-}
-
-impl Identity {
-    fn of(diagnosis: &Diagnosis, faults: &[Fault]) -> Identity {
-        let Diagnosis { violation, cause, .. } = *diagnosis;
-        let action =
-            main_fault(faults).filter(|_| cause == Cause::Unknown).map(|fault| fault.action);
-        Identity { violation, cause, action }
-    }
-
-    fn of_suspect(suspect: &Suspect) -> Identity {
-        Identity::of(&suspect.diagnosis, suspect.example.faults())
-    }
-
-    fn of_finding(finding: &Finding) -> Identity {
-        Identity::of(&finding.diagnosis, &finding.faults)
-    }
-}
-
-/// The failures that the number of their inputs explains.
+/// The failures that need no further confirmation.
 #[derive(Default)]
 struct Dismissed {
+    /// What explains failures by the number of their inputs, and the cases that had those.
     limits: Vec<InputLimit>,
     cases: Vec<usize>,
+    bugs: Bugs,
 }
 
 impl Dismissed {
@@ -286,7 +268,7 @@ impl Search<'_> {
         let can_repeat = baseline.can_repeat && highest_bound(&test.claims) == 0;
         let sequence =
             self.context.clock.is_simulated().then(|| Sequence::new(extent, can_repeat).into());
-        let exploration = Exploration {
+        let mut exploration = Exploration {
             context: self.context,
             baseline,
             monitor: self.monitor,
@@ -314,7 +296,13 @@ impl Search<'_> {
         }
         let mut dismissed = Dismissed::default();
         loop {
+            let started = Instant::now();
             self.confirm_all(&exploration, suspects, &mut dismissed, &mut results.findings)?;
+            if test.options.keep_going {
+                // The budget is for the search.
+                exploration.soft_deadline += started.elapsed();
+                exploration.deadline += started.elapsed();
+            }
             let is_found = results.findings.iter().any(|it| it.reruns.reproduced > 0);
             if !can_search || (is_found && !test.options.keep_going) {
                 break;
@@ -364,7 +352,10 @@ impl Search<'_> {
         let judged = self.judge(exploration.baseline, trial);
         let mut coverage = lock(&exploration.coverage);
         judged.count(results, &mut coverage);
-        let found = judged.suspects;
+        let mut found = judged.suspects;
+        for suspect in &mut found {
+            suspect.is_chain = coverage.entries.get(suspect.id()).is_some_and(|it| it.is_chain);
+        }
         describe_rounds(trial, &coverage).iter().for_each(|line| (self.console.detail)(line));
         let mut rounds = trial.rounds.iter();
         let is_kept = !found.is_empty()
@@ -380,7 +371,7 @@ impl Search<'_> {
         found
     }
 
-    /// Runs cases until the time is up or, without `--keep-going`, one fails.
+    /// Runs cases until the time is up, or one has a failure that may be a new bug.
     fn run_cases(
         &self,
         exploration: &Exploration<'_>,
@@ -400,22 +391,14 @@ impl Search<'_> {
                     dismissed.cases.push(suspect.id());
                     continue;
                 }
-                let identity = Identity::of_suspect(&suspect);
-                let known =
-                    suspects.iter().filter(|it| Identity::of_suspect(it) == identity).count();
-                if !test.options.keep_going {
-                    let mut failure = lock(&exploration.failure);
-                    let first =
-                        failure.get_or_insert(Failure { id: usize::MAX, at: Instant::now() });
-                    first.id = first.id.min(suspect.id());
-                } else if known == 0 {
-                    (self.console.line)(&format!(
-                        "found in one trial: {}",
-                        suspect.diagnosis.summary
-                    ));
-                } else if known >= SUSPECTS_PER_CAUSE {
+                if test.options.keep_going
+                    && !dismissed.bugs.may_be_new(&suspect, &results.findings)
+                {
                     continue;
                 }
+                let mut failure = lock(&exploration.failure);
+                let first = failure.get_or_insert(Failure { id: usize::MAX, at: Instant::now() });
+                first.id = first.id.min(suspect.id());
                 suspects.push(suspect);
             }
         };
@@ -476,7 +459,7 @@ impl Search<'_> {
         Ok((!self.dismiss(baseline, failure, dismissed)?).then_some(finding))
     }
 
-    /// Confirms suspects until one is reproduced, or with `--keep-going` one of each cause.
+    /// Confirms suspects until one is reproduced, or with `--keep-going` one of each bug.
     fn confirm_all(
         &self,
         exploration: &Exploration<'_>,
@@ -486,11 +469,15 @@ impl Search<'_> {
     ) -> Result<(), SearchError> {
         let keeps_going = self.context.test.options.keep_going;
         for suspect in suspects {
-            let identity = Identity::of_suspect(&suspect);
-            let mut confirmed = findings.iter().filter(|it| it.reruns.reproduced > 0);
-            if confirmed.any(|it| !keeps_going || Identity::of_finding(it) == identity) {
+            let is_wanted = if keeps_going {
+                dismissed.bugs.may_be_new(&suspect, findings)
+            } else {
+                findings.iter().all(|finding| finding.reruns.reproduced == 0)
+            };
+            if !is_wanted {
                 continue;
             }
+            dismissed.bugs.note_examined(&suspect);
             (self.console.line)(&format!(
                 "found in one trial: {}; confirming",
                 suspect.diagnosis.summary
@@ -500,11 +487,15 @@ impl Search<'_> {
                 dismissed.cases.push(id);
                 continue;
             };
-            let identity = Identity::of_finding(&finding);
-            match findings.iter_mut().find(|it| Identity::of_finding(it) == identity) {
-                Some(earlier) if earlier.reruns.reproduced == 0 => *earlier = finding,
-                Some(_) => {}
-                None => findings.push(finding),
+            let is_confirmed = finding.reruns.reproduced > 0;
+            let faults = describe_all(&finding.faults);
+            let summary = format!("{}, after {faults}", finding.diagnosis.summary);
+            if is_confirmed && keeps_going {
+                exploration.avoid(&finding.faults);
+            }
+            if add_finding(findings, finding) && is_confirmed && keeps_going {
+                let count = findings.iter().filter(|finding| finding.reruns.reproduced > 0).count();
+                (self.console.line)(&format!("bug {count}: {summary}"));
             }
         }
         Ok(())

@@ -11,6 +11,7 @@ mod accounting;
 mod adapt;
 mod advice;
 mod budget;
+mod bugs;
 mod competition;
 mod confirm;
 mod discover;

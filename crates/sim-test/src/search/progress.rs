@@ -29,7 +29,7 @@ pub struct Progress {
 struct Work {
     tested: usize,
     planned: usize,
-    random_pairs: usize,
+    chains: usize,
     spent: Duration,
     required: Duration,
 }
@@ -62,8 +62,8 @@ impl Progress {
             } else if entry.case.is_essential || extent == Extent::Plan {
                 work.required += *cost;
             }
-            if entry.is_random {
-                work.random_pairs += usize::from(has_run);
+            if entry.is_chain {
+                work.chains += usize::from(has_run);
             } else if entry.case.is_essential || extent != Extent::Essential {
                 work.planned += 1;
                 work.tested += usize::from(has_run);
@@ -102,8 +102,8 @@ impl Progress {
             thousands(number(work.tested)),
             counted(number(work.planned), "fault")
         );
-        if work.random_pairs > 0 {
-            text += &format!(" and {}", counted(number(work.random_pairs), "random pair"));
+        if work.chains > 0 {
+            text += &format!(" and {}", counted(number(work.chains), "chain"));
         }
         format!("{text}; about {} left", describe_time(left))
     }

@@ -10,7 +10,7 @@ use crate::diagnosis::Cause;
 use crate::fault::{Action, Class};
 use crate::obstacle::instance_conflict;
 use crate::plan::{Plan, Scope};
-use crate::spec::{LONG_FAULTS, cause_hint, known_causes};
+use crate::spec::{CHAINS, LONG_FAULTS, cause_hint, known_causes};
 use crate::trial::silent_member;
 use crate::undecided::{ReasonId, UndecidedReason};
 
@@ -32,6 +32,7 @@ pub struct Skipped {
     actions: Vec<Action>,
     pub causes: Vec<Cause>,
     pub long_faults: bool,
+    chains: bool,
 }
 
 impl Skipped {
@@ -43,6 +44,8 @@ impl Skipped {
         for name in names.iter().filter(|name| *name != Kind::Stuck.key()) {
             if name == LONG_FAULTS {
                 skipped.long_faults = true;
+            } else if name == CHAINS {
+                skipped.chains = true;
             } else if let Some(action) = actions.iter().find(|action| action.name() == name) {
                 skipped.actions.push(*action);
             } else if let Some(cause) = causes.iter().find(|cause| cause.id() == name) {
@@ -52,7 +55,7 @@ impl Skipped {
             } else {
                 let mut known: Vec<&str> = actions.iter().map(|action| action.name()).collect();
                 known.extend(causes.iter().map(|cause| cause.id()));
-                known.extend([Kind::Stuck.key(), LONG_FAULTS]);
+                known.extend([Kind::Stuck.key(), LONG_FAULTS, CHAINS]);
                 let hint = cause_hint(name, &known);
                 return Err(InvalidSkip::Unknown { name: name.clone(), hint });
             }
@@ -117,6 +120,8 @@ impl Search<'_> {
                 .collect(),
             classes: test.classes.clone(),
             skipped: self.skipped.actions.clone(),
+            skips_long_faults: self.skipped.long_faults,
+            skips_chains: self.skipped.chains,
             impossible: self.impossible_actions(),
             shard: test.shard,
             seed: test.spec.seed.unwrap_or(1).into(),

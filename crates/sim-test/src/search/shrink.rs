@@ -1,10 +1,12 @@
-//! Finds fewer faults and a smaller workload that still fail. The caller runs the trials.
+//! Finds fewer and shorter faults, and a smaller workload, that still fail.
+//! The caller runs the trials.
 
 use crate::fault::{Action, Class, Fault};
 
 /// The factor by which each step shrinks a workload.
 const DIVISOR: u8 = 4;
 const MIN_SECONDS: u64 = 2;
+const MIN_MILLIS: u64 = 100;
 const MIN_INPUTS: usize = 100;
 
 /// Returns whether a fault only changes the amount or the format of valid input.
@@ -78,6 +80,28 @@ impl Dimension {
     }
 }
 
+/// Returns a fault with less of one length or count, or with its usual error.
+fn weakened(fault: &Fault) -> Vec<Fault> {
+    let less = |value: Option<u64>, min: u64| {
+        let fewer = value.map(|value| (value / u64::from(DIVISOR)).max(min));
+        fewer.filter(|_| value > Some(min))
+    };
+    let mut forms = Vec::new();
+    if fault.error.is_some() {
+        forms.push(Fault { error: None, ..fault.clone() });
+    }
+    if let seconds @ Some(_) = less(fault.seconds.filter(|_| fault.action.has_length()), 1) {
+        forms.push(Fault { seconds, ..fault.clone() });
+    }
+    if let millis @ Some(_) = less(fault.millis, MIN_MILLIS) {
+        forms.push(Fault { millis, ..fault.clone() });
+    }
+    if let attempts @ Some(_) = less(fault.attempts, 1).filter(|_| fault.action != Action::Race) {
+        forms.push(Fault { attempts, ..fault.clone() });
+    }
+    forms
+}
+
 pub struct Shrinker<F> {
     /// The smallest faults that have failed.
     pub faults: Vec<Fault>,
@@ -134,6 +158,28 @@ impl<E, F: FnMut(&[Fault]) -> Result<bool, E>> Shrinker<F> {
         Ok(())
     }
 
+    /// Shortens each fault as far as possible.
+    pub fn weaken_faults(&mut self) -> Result<(), E> {
+        let mut index = 0;
+        while index < self.faults.len() {
+            if !self.weaken(index)? {
+                index += 1;
+            }
+        }
+        Ok(())
+    }
+
+    fn weaken(&mut self, index: usize) -> Result<bool, E> {
+        for form in weakened(&self.faults[index]) {
+            let mut candidate = self.faults.clone();
+            candidate[index] = form;
+            if self.offer(candidate)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     fn smaller(&self, index: usize, dimension: Dimension) -> Vec<Fault> {
         let mut candidate = self.faults.clone();
         dimension.shrink(&mut candidate[index]);
@@ -188,6 +234,27 @@ mod tests {
     fn a_backlog_keeps_only_the_size_that_matters() {
         let found = reduced(|fault| fault.inputs > Some(500) && fault.partitions.is_some());
         assert_eq!(found, [backlog(1_000)]);
+    }
+
+    #[test]
+    fn a_chain_keeps_only_the_faults_and_lengths_that_matter() {
+        let error = Some("NOT_COORDINATOR".into());
+        let chain = [
+            backlog(500),
+            Fault { seconds: Some(50), ..fault(Action::Outage) },
+            fault(Action::Kill),
+            Fault { millis: Some(40_000), ..fault(Action::Hold) },
+            Fault { error, ..fault(Action::RetriableError) },
+        ];
+        let fails = |faults: &[Fault]| {
+            let mut rest = faults.iter().skip_while(|fault| fault.millis < Some(2_000));
+            Ok::<_, Infallible>(rest.any(|fault| fault.action == Action::RetriableError))
+        };
+        let mut shrinker = Shrinker::new(&chain, fails);
+        shrinker.drop_faults(MIDDLE).unwrap();
+        shrinker.weaken_faults().unwrap();
+        let hold = Fault { millis: Some(2_500), after_inputs: MIDDLE, ..fault(Action::Hold) };
+        assert_eq!(shrinker.faults, [hold, fault(Action::RetriableError)]);
     }
 
     #[test]

@@ -1,4 +1,7 @@
-//! Combines the claims of the scenario with `changed` and `stuck`, which only `sim test` has.
+//! Combines the claims of the scenario with `changed`, `stuck` and `recovery`, which only
+//! `sim test` has.
+
+use std::time::Duration;
 
 use seedlog_sim_cluster::scenario::claims::{self, ClaimKind, Scope};
 
@@ -6,11 +9,14 @@ use super::Spec;
 use super::error::SpecError;
 use crate::claim::{Claim, Kind};
 
+const RECOVERY: &str = "recovery";
+
 /// The values of `--claim`.
 #[derive(Default)]
 pub struct Options {
     /// The bound of `changed`.
     pub changed: Option<u64>,
+    pub recovery: Option<Duration>,
     /// The others, as overrides of the scenario.
     pub overrides: Vec<String>,
 }
@@ -20,14 +26,19 @@ pub fn options(spec: &Spec) -> Result<Options, SpecError> {
     for claim in &spec.claim {
         let invalid = || SpecError::ClaimSyntax { claim: claim.into() };
         let (name, bound) = claim.split_once('=').ok_or_else(invalid)?;
-        if name.trim() == Kind::Changed.key() {
+        let name = name.strip_suffix('<').unwrap_or(name);
+        if name.trim() == RECOVERY {
+            let time = humantime::parse_duration(bound.trim());
+            options.recovery =
+                Some(time.map_err(|_| SpecError::RecoverySyntax { claim: claim.into() })?);
+        } else if name.trim() == Kind::Changed.key() {
             options.changed = Some(bound.trim().parse().map_err(|_| invalid())?);
         } else if name.trim() == Kind::Stuck.key() {
             if bound.trim() != "0" {
                 return Err(SpecError::StuckBound.at(format!("claim {claim:?}")));
             }
         } else {
-            options.overrides.push(format!("claims.{claim}"));
+            options.overrides.push(format!("claims.{name}={bound}"));
         }
     }
     Ok(options)

@@ -100,6 +100,10 @@ pub enum SpecError {
     StuckBound,
     #[error("claim {claim:?}: write it like lost=0")]
     ClaimSyntax { claim: String },
+    #[error("claim {claim:?}: write it like 'recovery<=60s'")]
+    RecoverySyntax { claim: String },
+    #[error("the claim recovery includes stuck=0; remove it, or remove --skip stuck")]
+    RecoveryWithoutStuck,
     #[error(
         "sim test cannot judge the claim {claim}; use lost, duplicated, reordered, changed or \
          stuck"

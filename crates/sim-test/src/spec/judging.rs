@@ -48,6 +48,7 @@ impl Test {
             accepts_broadcast: self.options.accept.iter().any(|entry| entry.is_broadcast()),
             has_reset: self.spec.reset.is_some(),
             invariants: self.queries.iter().map(|query| query.invariant.clone()).collect(),
+            max_recovery: self.max_recovery,
             one_of: self.options.one_of.clone(),
             chosen_statuses: self
                 .spec

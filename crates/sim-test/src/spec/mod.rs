@@ -62,7 +62,9 @@ use self::name::{is_name, name_of};
 use self::options::one_or_many;
 pub use self::options::{Process, SearchOptions, Spec};
 pub use self::schema::test_file_schema;
-pub use self::skip::{LONG_FAULTS, SkippableNames, cause_hint, known_causes, skippable_names};
+pub use self::skip::{
+    CHAINS, LONG_FAULTS, SkippableNames, cause_hint, known_causes, skippable_names,
+};
 pub use self::steps::{EntityStep, Sequence, StepAction};
 pub use self::stores::{StoreChoice, StoreOption};
 pub use self::trial::RecordedTrial;
@@ -183,6 +185,7 @@ pub struct Test {
     pub(crate) preloads: Vec<Preload>,
     pub outputs: Vec<TopicName>,
     pub(crate) claims: Vec<Claim>,
+    pub(crate) max_recovery: Option<Duration>,
     pub(crate) classes: Vec<Class>,
     pub budget: Duration,
     pub(crate) extent: Extent,
@@ -425,6 +428,9 @@ impl Test {
         let processes = spec.processes(&options)?;
         options.upgrade.iter().try_for_each(|upgrade| upgrade.check(&processes))?;
         let claimed = claims::options(&spec)?;
+        if claimed.recovery.is_some() && options.skip.iter().any(|name| name == Kind::Stuck.key()) {
+            return Err(SpecError::RecoveryWithoutStuck);
+        }
         stores::check(&spec, &options)?;
         let directory = spec.directory.clone().unwrap_or_else(|| ".".into());
         let files = dotenv::EnvFiles::read(&options.env_file, &directory, options.has_images())?;
@@ -479,6 +485,7 @@ impl Test {
             repeats_loss: false,
             start_time: Arc::default(),
             shard: Shard::new(0, 1),
+            max_recovery: claimed.recovery,
             claims: claims::combine(&cluster.claims, claimed.changed.or(changed), &options.skip)?,
             classes: classes::parse(&options.faults)?,
             liveness: Liveness::parse(&options)?,

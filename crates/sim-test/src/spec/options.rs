@@ -44,7 +44,8 @@ pub struct Spec {
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub output: Vec<String>,
     /// What must hold: `lost=0`, `duplicated=0`, `reordered=0` or `changed=0` [default: lost=0].
-    /// `stuck=0` also applies, unless --skip names it.
+    /// `stuck=0` also applies, unless --skip names it. `recovery<=60s` limits the time to catch up
+    /// after a fault.
     #[arg(long, value_name = "CLAIM=BOUND", value_delimiter = ',')]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub claim: Vec<String>,
@@ -176,8 +177,8 @@ pub struct Spec {
     /// run one at a time, with one instance.
     #[arg(long, help_heading = "Search")]
     pub port: Option<u16>,
-    /// The seed of the search. It decides the order of threads, their random numbers, and the pairs
-    /// of faults [default: 1].
+    /// The seed of the search. It decides the order of threads, their random numbers, and the
+    /// chains of faults [default: 1].
     #[arg(long, help_heading = "Search")]
     pub seed: Option<u32>,
     /// Override a key of the cluster's scenario, such as `cluster.brokers=5`.
@@ -295,12 +296,12 @@ pub struct SearchOptions {
     #[arg(help_heading = "Search")]
     #[serde(deserialize_with = "one_or_many", skip_serializing)]
     pub faults: Vec<String>,
-    /// Report every distinct cause instead of stopping at the first.
+    /// List the distinct bugs, each with its replay file, instead of stopping at the first.
     #[arg(long, help_heading = "Search")]
     #[serde(skip_serializing)]
     pub keep_going: bool,
-    /// Leave out a kind of fault, such as `pause` or `long-faults`, a known cause, such as `acks`,
-    /// or the claim `stuck`. `sim describe` lists the faults and the causes.
+    /// Leave out a kind of fault, such as `pause`, `chains` or `long-faults`, a known cause, such
+    /// as `acks`, or the claim `stuck`. `sim describe` lists the faults and the causes.
     #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = "Search")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub skip: Vec<String>,

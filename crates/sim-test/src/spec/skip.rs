@@ -8,6 +8,7 @@ use crate::fault::Action;
 
 /// The name for `--skip` of all faults that last for minutes.
 pub const LONG_FAULTS: &str = "long-faults";
+pub const CHAINS: &str = "chains";
 
 /// The faults and the causes that `--skip` takes.
 #[derive(Debug)]
@@ -20,7 +21,11 @@ pub struct SkippableNames {
 #[must_use]
 pub fn skippable_names() -> SkippableNames {
     SkippableNames {
-        faults: Action::VARIANTS.iter().map(|action| action.name()).chain([LONG_FAULTS]).collect(),
+        faults: Action::VARIANTS
+            .iter()
+            .map(|action| action.name())
+            .chain([LONG_FAULTS, CHAINS])
+            .collect(),
         causes: known_causes().iter().map(|cause| cause.id()).collect(),
     }
 }

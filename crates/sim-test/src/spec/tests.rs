@@ -145,7 +145,7 @@ fn the_claim_changed_is_read_in_any_syntax_and_replayed() {
         let test = read(&format!("# A.\n{claims}\n"), spec()).unwrap();
         let replayed = read(&test.replay_file(&[], None), Spec::default()).unwrap();
         let found: Vec<String> = replayed.claims.iter().map(ToString::to_string).collect();
-        assert_eq!(found, ["lost = 0", "changed = 2", "stuck = 0"]);
+        assert_eq!(found, ["lost = 0", "changed <= 2", "stuck = 0"]);
     }
 }
 

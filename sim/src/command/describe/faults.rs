@@ -26,8 +26,11 @@ faults! {
         "If time is left, a fast application also gets backlogs that exceed the default buffers of \
          clients.";
     LargeBatches: "The inputs come in batches of up to `max.message.bytes`.";
+    SmallBatches: "Each input comes in a batch of its own.";
     Compression: "The inputs come in batches that are compressed with gzip.";
     EmptyHeader: "The inputs have an unknown header with an empty value.";
+    RepeatedHeaders: "The inputs have 24 unknown headers, and each name is used twice.";
+    SkewedKeys: "All keys are in one partition, and the others stay empty.";
     CommittedTransactions:
         "Inputs are written in transactions, whose markers leave gaps in the offsets.";
     Terminate: "An instance gets SIGTERM, and SIGKILL after `grace-period`, or else 30 s.",
@@ -65,11 +68,13 @@ faults! {
         "See [A crash of the database](sim-test-faults.md#a-crash-of-the-database).";
     LoseResponse: "The connection closes after a request or a call has taken effect.";
     Hold: "One request is delayed for at least a commit interval.",
-        "It is lost if its instance dies meanwhile.";
+        "It is lost if its instance dies meanwhile. The key `millis` sets the delay, which can \
+         then also apply to a response.";
     HoldAll: "Every Produce request is delayed for at least a commit interval.",
         "They are lost if their instance dies meanwhile.";
     SlowBroker: "The Produce requests for one broker are delayed for at least a commit interval.";
-    RetriableError: "A request gets an error that clients retry, such as NOT_ENOUGH_REPLICAS.";
+    RetriableError: "A request gets an error that clients retry, such as NOT_ENOUGH_REPLICAS.",
+        "The key `error` chooses another [error](sim-test-faults.md#chains).";
     Overtake: "A request gets a retriable error while later ones are already in flight.";
     ServerError: "One request gets UNKNOWN_SERVER_ERROR, which clients do not retry.",
         "That is a send, a fetch, a commit or an offset lookup.";
@@ -100,6 +105,8 @@ faults! {
         "It takes effect only with 504.";
     Disconnect: "The connection to a database or an API closes before a call takes effect.";
     SlowResponse: "A call to a database or an API takes effect, and its response comes 15 s later.";
+    Slow: "A broker or a dependency stays slow.",
+        "For `seconds`, each of its responses is `millis` late.";
     Outage: "Every Produce request, commit or call gets a retriable error for 15 s.";
     ReadOnly: "A store refuses writes for 15 s, as after a failover.",
         "For a write that cannot have a conflict, this lasts 40 s, to outlast limited retries.";
@@ -155,6 +162,12 @@ pub fn sections() -> Vec<Section> {
         summary: "The faults of any class that last for minutes.".into(),
         details: "See [Long faults](sim-test-clock.md#long-faults).".into(),
         advice: "To leave them out, pass `--skip long-faults`.".into(),
+    });
+    groups.push(Entry {
+        id: "chains",
+        summary: "Random sequences of overlapping faults from the chosen classes.".into(),
+        details: "See [Chains](sim-test-faults.md#chains).".into(),
+        advice: "To leave them out, pass `--skip chains`.".into(),
     });
     let mut all = vec![section("groups", groups)];
     for class in classes {

@@ -29,6 +29,7 @@ impl Tracer {
             protocol::AWAIT_IDLE => {
                 self.policy.set_server_interval(first.cast_signed());
                 self.policy.is_resting = second != 0;
+                self.is_stalled = second == protocol::STALLED;
                 self.idle_limit = Some(round_up(self.now() + 1, MILLISECOND));
                 Ok(self.suspend(id))
             }

@@ -95,6 +95,7 @@ pub(super) mod unacknowledged_write;
 pub(super) mod unfenced_commit;
 pub(super) mod unknown;
 pub(super) mod unlogged_table;
+pub(super) mod unreadable_batch;
 pub(super) mod unstable_group_id;
 pub(super) mod write_skew;
 pub(super) mod zombie;
@@ -253,6 +254,7 @@ pub const SECTIONS: &[Section] = &[
             endless_rebalance::DEFINITION,
             offset_fetch_not_retried::DEFINITION,
             stop_at_gap::DEFINITION,
+            unreadable_batch::DEFINITION,
             poison_record::DEFINITION,
         ],
     },

@@ -67,7 +67,7 @@ fn affected(baseline: &Baseline, trial: &Finished, violation: Violation) -> BTre
     match violation {
         Violation::Claim(Kind::Duplicated) if !judgment.forbidden.is_empty() => BTreeSet::new(),
         Violation::Claim(kind) => judgment.of(kind).map(|problem| problem.input).collect(),
-        Violation::Invariant(_) | Violation::Copies => BTreeSet::new(),
+        Violation::Invariant(_) | Violation::Copies | Violation::Recovery => BTreeSet::new(),
         Violation::Check => {
             let last = trial.history.inputs().len().checked_sub(1);
             last.filter(|_| judgment.has_check_failed).into_iter().collect()
@@ -162,6 +162,7 @@ impl Doubtful {
             Violation::Check => has_many_inputs(faults) && is_unexplained,
             Violation::Invariant(_)
             | Violation::Copies
+            | Violation::Recovery
             | Violation::Claim(Kind::Reordered | Kind::Changed) => false,
         };
         let may_be_rate_limited = violation == Violation::Claim(Kind::Lost)
@@ -193,9 +194,10 @@ impl Doubtful {
     fn undecided(&self, id: ReasonId, observation: &str, example: Option<Example>) -> Undecided {
         let alternative = match self.violation {
             Violation::Claim(kind) => format!("those inputs are {}", kind.key()),
-            Violation::Invariant(_) | Violation::Copies | Violation::Check => {
-                "the check has found a failure".into()
-            }
+            Violation::Invariant(_)
+            | Violation::Copies
+            | Violation::Recovery
+            | Violation::Check => "the check has found a failure".into(),
         };
         let reason = format!(
             "{observation}; if a stock, a balance or a quota runs out, start with a larger one; \

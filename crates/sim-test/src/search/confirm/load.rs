@@ -1,10 +1,11 @@
-//! Confirms a failure under the load that showed it, and then reduces that load.
+//! Confirms a failure with the chain or the load that showed it, and then reduces those.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use super::{Attempt, CONFIRMING, REDUCING, Suspect};
+use super::{Attempt, CONFIRMING, Planned, REDUCING, Suspect};
 use crate::baseline::Baseline;
+use crate::clock::Conditions;
 use crate::coverage::Extent;
 use crate::diagnosis::Cause;
 use crate::fault::{Class, Fault};
@@ -16,6 +17,8 @@ use crate::search::{Search, SearchError};
 const TRIALS: u32 = 8;
 const MIN_TIME: Duration = Duration::from_secs(30);
 const MAX_TIME: Duration = Duration::from_secs(90);
+/// A chain has more to remove.
+const CHAIN_FACTOR: u32 = 2;
 const MAX_TRIALS: u32 = 30;
 
 /// Returns whether some faults change the inputs.
@@ -35,6 +38,7 @@ impl Search<'_> {
         baseline: &Baseline,
         faults: &[Fault],
         suspect: &Suspect,
+        conditions: Conditions,
         time: Duration,
     ) -> Result<Vec<Vec<Fault>>, SearchError> {
         // Without a time budget, the result must not depend on the speed of the machine.
@@ -45,7 +49,12 @@ impl Search<'_> {
             if trials.replace(trials.get() + 1) >= MAX_TRIALS {
                 return Ok(false);
             }
-            let once = search.attempt_once(baseline, candidate, suspect, REDUCING)?;
+            let once = search.attempt_with(
+                baseline,
+                Planned { faults: candidate, conditions },
+                suspect,
+                REDUCING,
+            )?;
             // Less load is not worth the evidence for a cause.
             let needs_cause = suspect.diagnosis.cause != Cause::Unknown
                 && count_without_load(candidate) == count_without_load(faults);
@@ -56,6 +65,9 @@ impl Search<'_> {
         shrinker.drop_faults(Pace::of(baseline).middle())?;
         let at_full_size = shrinker.faults.clone();
         shrinker.shrink_workloads()?;
+        if suspect.is_chain {
+            shrinker.weaken_faults()?;
+        }
         let mut forms = vec![shrinker.faults, at_full_size];
         forms.dedup();
         forms.retain(|form| form != faults);
@@ -63,7 +75,7 @@ impl Search<'_> {
     }
 
     /// Returns the reruns of the smallest form of some faults that fails as often as they do.
-    pub(super) fn attempt_under_load(
+    pub(super) fn attempt_shrunk(
         &self,
         baseline: &Baseline,
         faults: &[Fault],
@@ -72,23 +84,24 @@ impl Search<'_> {
     ) -> Result<Attempt, SearchError> {
         let started = Instant::now();
         let once = self.attempt_once(baseline, faults, suspect, CONFIRMING)?;
-        let time = (started.elapsed() * TRIALS).clamp(MIN_TIME, MAX_TIME);
+        let factor = if suspect.is_chain { CHAIN_FACTOR } else { 1 };
+        let time = (started.elapsed() * TRIALS).clamp(MIN_TIME, MAX_TIME) * factor;
+        let mut conditions = self.conditions(0);
         let mut unreduced = None;
         if once.failures.is_empty() {
             let attempt = self.attempt(baseline, faults, suspect, CONFIRMING)?;
-            if attempt.failures.is_empty() {
-                return Ok(attempt);
-            }
+            let Some(failure) = attempt.failures.first() else { return Ok(attempt) };
+            conditions = failure.example.trial.observations.clock.conditions.unwrap_or(conditions);
             unreduced = Some(attempt);
         }
         let mut attempts = Vec::new();
-        for form in self.shrink(baseline, faults, suspect, time)? {
-            let attempt = if changes_inputs(&form) {
+        for form in self.shrink(baseline, faults, suspect, conditions, time)? {
+            let attempt = if changes_inputs(&form) || (suspect.is_chain && form.len() > 1) {
                 self.attempt(baseline, &form, suspect, CONFIRMING)?
             } else {
                 self.attempt_simplest(baseline, &form, suspect, has_passed)?
             };
-            if attempt.is_reliable() {
+            if attempt.is_reliable() || attempt.reruns.is_exact {
                 return Ok(attempt);
             }
             attempts.push(attempt);

@@ -55,6 +55,8 @@ pub struct Suspect {
     /// That of the example's round.
     pub measurement: Measurement,
     pub acceptance: Acceptance,
+    /// Whether its faults were drawn at random, so that most of them play no part.
+    pub is_chain: bool,
 }
 
 impl Suspect {
@@ -316,8 +318,19 @@ impl Search<'_> {
         suspect: &Suspect,
         activity: &str,
     ) -> Result<Attempt, SearchError> {
-        let mut trials = self.repeat(baseline, faults, 0..1, activity)?;
-        let attempt = self.evaluate(baseline, faults, &trials, suspect.diagnosis.violation);
+        let planned = Planned { faults, conditions: self.conditions(0) };
+        self.attempt_with(baseline, planned, suspect, activity)
+    }
+
+    fn attempt_with(
+        &self,
+        baseline: &Baseline,
+        planned: Planned<'_>,
+        suspect: &Suspect,
+        activity: &str,
+    ) -> Result<Attempt, SearchError> {
+        let mut trials = self.run_each(baseline, &[planned], activity)?;
+        let attempt = self.evaluate(baseline, planned.faults, &trials, suspect.diagnosis.violation);
         self.note_attempt(baseline, suspect, &attempt);
         *lock(&self.monitor.last_rerun) = trials.pop().filter(|_| self.confirms_exactly());
         Ok(attempt)
@@ -395,8 +408,8 @@ impl Search<'_> {
         for rounds in candidates {
             if best.as_ref().is_none_or(|attempt| attempt.failures.is_empty()) {
                 let faults = trial.faults_in(rounds);
-                best = Some(if load::changes_inputs(&faults) {
-                    limited.attempt_under_load(baseline, &faults, &suspect, has_passed)?
+                best = Some(if suspect.is_chain || load::changes_inputs(&faults) {
+                    limited.attempt_shrunk(baseline, &faults, &suspect, has_passed)?
                 } else {
                     self.attempt_simplest(baseline, &faults, &suspect, has_passed)?
                 });

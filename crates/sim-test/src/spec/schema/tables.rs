@@ -211,6 +211,8 @@ fn fault() -> Table {
         )
         .key("record-bytes", integer(), "The size to which records are padded.")
         .key("partitions", integer(), "The number of partitions of each input topic.")
+        .key("error", string(), "The retriable error that Kafka returns, such as NOT_COORDINATOR.")
+        .key("millis", integer(), "How late `hold` makes one message, or `slow` each response.")
         .key("other", reference("test.fault.other"), "Where a race stops another handler.")
         .key(
             "overlaps-steps",

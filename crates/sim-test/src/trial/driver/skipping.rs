@@ -4,7 +4,7 @@ use std::time::{Duration, Instant as SystemInstant};
 
 use seedlog::message::Api;
 use seedlog::time::Instant;
-use seedlog_scheduler::{Controller, Idle};
+use seedlog_scheduler::{Activity, Controller, Idle};
 
 use super::{Driver, POLL_INTERVAL};
 use crate::cluster::Firing;
@@ -125,6 +125,7 @@ impl Driver<'_> {
         let started = self.cluster.now();
         let before = self.progress();
         let wait = self.trial.wait();
+        let is_stalled = self.trial.is_stalled();
         let mut until = deadline.min(self.source.deadline().unwrap_or(deadline));
         until = until.min(self.prober.deadline.take().unwrap_or(until));
         if let Some(steps) = &self.steps {
@@ -132,7 +133,13 @@ impl Driver<'_> {
             until = steps.deadline().into_iter().chain(soon).fold(until, Instant::min);
         }
         loop {
-            let idle = scheduler.idle(until.since(started) > LONG_WAIT);
+            let idle = scheduler.idle(if is_stalled {
+                Activity::Stalled
+            } else if until.since(started) > LONG_WAIT {
+                Activity::Resting
+            } else {
+                Activity::Working
+            });
             let has_delivered = self.cluster.deliver();
             let mut firings = self.cluster.record(self.trial.history_mut());
             let now = self.cluster.now();

@@ -40,6 +40,10 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(4);
 const LOOKUP_INPUT_INTERVAL: Duration = Duration::from_secs(2);
 /// The time between two inputs during a long fault, after its first bursts.
 const LONG_INPUT_INTERVAL: Duration = Duration::from_secs(100);
+/// The time between two inputs while a fault waits for the recovery from an earlier one.
+const CHAIN_INPUT_INTERVAL: Duration = Duration::from_secs(1);
+/// Longer than the timeouts of a session and a transaction together.
+const MAX_RECOVERY: Duration = Duration::from_secs(150);
 /// The time between the single inputs with which a race begins.
 const RACE_INPUT_INTERVAL: Duration = Duration::from_millis(150);
 
@@ -53,6 +57,7 @@ pub struct Faults<'a> {
     last_burst: Option<WaitStart>,
     /// The bursts since a fault last waited for inputs.
     bursts_after: usize,
+    bursts_since_firing: usize,
     /// When the last fault was armed or ended.
     waiting_since: WaitStart,
     miss: Option<Miss>,
@@ -77,6 +82,7 @@ impl<'a> Faults<'a> {
             first_incomplete: first_input.into(),
             last_burst: None,
             bursts_after: 0,
+            bursts_since_firing: 0,
             waiting_since: WaitStart::default(),
             miss: None,
             load: None,
@@ -92,11 +98,11 @@ impl<'a> Faults<'a> {
 
     /// Returns the first fault that has not fired.
     pub fn pending(&self) -> Option<&Injection> {
-        self.injections.iter().find(|injection| injection.victim.is_none())
+        self.injections.iter().find(|injection| injection.is_pending())
     }
 
     fn pending_mut(&mut self) -> Option<&mut Injection> {
-        self.injections.iter_mut().find(|injection| injection.victim.is_none())
+        self.injections.iter_mut().find(|injection| injection.is_pending())
     }
 
     pub fn is_active(&self) -> bool {
@@ -182,6 +188,7 @@ impl<'a> Faults<'a> {
         if let Effect::Workload(workload) = injection.fault.effect {
             self.load = Some(Load::new(app, baseline, workload, &injection.rule));
         }
+        self.bursts_since_firing = 0;
         // The next fault may be at another process.
         self.first_incomplete.set(self.first_input);
         has_fired
@@ -200,6 +207,7 @@ impl<'a> Faults<'a> {
         } else {
             let at = if injection.fault.trigger.is_before() { firing.sent } else { firing.at };
             injection.fire(app, &firing.instance, at, firing.broker);
+            self.bursts_since_firing = 0;
         }
     }
 
@@ -292,7 +300,10 @@ impl<'a> Faults<'a> {
             && !self.is_active()
             && !app.may_be_working()
             && app.have_all_started();
-        if !is_waiting {
+        if self.is_overdue(app) {
+            debug!("the application has not recovered far enough for the next fault");
+            return Ok(true);
+        } else if !is_waiting {
             self.waiting_since = app.clock.start_wait();
         } else if is_awaited && app.clock.waited(self.waiting_since) >= self.request_timeout(app) {
             let steps = &app.history.steps;
@@ -301,6 +312,9 @@ impl<'a> Faults<'a> {
                 return Ok(false);
             }
             debug!("the request of the fault did not come");
+            if self.skip_pending(app) {
+                return Ok(false);
+            }
             if self.injections.iter().all(Injection::is_optional) && !self.has_committed(app) {
                 self.miss = Some(Miss::NoCommit);
             }
@@ -314,11 +328,38 @@ impl<'a> Faults<'a> {
         } else if (wants_input || self.is_sleeping()) && self.is_burst_due(app, pace) {
             self.last_burst = Some(app.clock.start_wait());
             self.write_burst(app, left.min(pace.burst))?;
+            self.bursts_since_firing += 1;
             let is_before_fault = is_awaited && !self.is_sleeping();
             self.bursts_after = if is_before_fault { 0 } else { self.bursts_after + 1 };
             app.clock.has_reached(app.now() + pace.interval);
         }
         Ok(!(is_awaited || self.is_active() || wants_input))
+    }
+
+    /// Returns whether a fault has waited so long that the application may keep exiting. The inputs
+    /// for that fault would hide such a stall.
+    fn is_overdue(&self, app: &App<'_>) -> bool {
+        let Some(next) = self.pending().filter(|next| next.is_armed) else { return false };
+        let since = self.ended_at.map_or(next.armed_at, |ended| ended.max(next.armed_at));
+        let timeout = MAX_RECOVERY + app.limits.start + app.history.steps.wait;
+        self.injections.len() > 1
+            && !self.is_active()
+            && !app.may_be_working()
+            && app.now() > since + timeout + self.request_timeout(app)
+    }
+
+    /// Continues a chain without the fault that is armed. Returns whether another follows that.
+    fn skip_pending(&mut self, app: &mut App<'_>) -> bool {
+        let mut pending = self.injections.iter_mut().filter(|injection| injection.is_pending());
+        let Some(skipped) = pending.next() else { return false };
+        if pending.all(|later| later.is_optional()) {
+            return false;
+        }
+        skipped.disarm(app);
+        skipped.is_skipped = true;
+        self.waiting_since = app.clock.start_wait();
+        self.arm(app, 0);
+        true
     }
 
     /// Returns whether a race, or the wait for an instance, takes the place of the ordinary bursts.
@@ -402,9 +443,18 @@ impl<'a> Faults<'a> {
             Pace { burst: 1, interval: LONG_INPUT_INTERVAL }
         } else if self.awaits_lookup() {
             Pace { burst: 1, interval: LOOKUP_INPUT_INTERVAL }
+        } else if self.bursts_since_firing >= MIN_BURSTS && self.is_within_chain() {
+            Pace { burst: self.pace.burst.div_ceil(5), interval: CHAIN_INPUT_INTERVAL }
         } else {
             self.pace
         }
+    }
+
+    /// Returns whether a fault waits for its request after another has fired.
+    fn is_within_chain(&self) -> bool {
+        self.ended_at.is_some()
+            && self.baseline.can_repeat
+            && self.pending().is_some_and(|next| next.is_armed && !next.is_optional())
     }
 
     fn awaits_lookup(&self) -> bool {
@@ -461,7 +511,11 @@ impl<'a> Faults<'a> {
         let backlog = u32::try_from(BACKLOG_BURSTS * self.pace.burst).unwrap_or(0);
         let timeout = app.limits.hold * 3 / 2 + self.baseline.timing.per_input * backlog;
         let api = self.pending().and_then(|next| next.fault.trigger.api());
-        if api == Some(Api::Heartbeat) {
+        // A member learns of a rebalance from its next heartbeat.
+        if matches!(
+            api,
+            Some(Api::Heartbeat | Api::JoinGroup | Api::SyncGroup | Api::ConsumerGroupHeartbeat)
+        ) {
             timeout + HEARTBEAT_INTERVAL
         } else if self.awaits_lookup() {
             timeout + lookup_timeout(&app.history)

@@ -30,6 +30,7 @@ mod progress;
 mod records;
 mod recovery;
 mod relay;
+mod repetition;
 mod rounds;
 mod stall;
 mod supervisor;
@@ -64,6 +65,10 @@ const MAX_LIGHT_INPUTS: usize = 500;
 const RESTING_TIME: Duration = Duration::from_mins(1);
 /// The first part of a long fault, in which most loops of retries end.
 const EXACT_FAULT_TIME: Duration = Duration::from_mins(1);
+
+/// A start or an input can take this many times as long after a fault.
+const STALL_FACTOR: u32 = 10;
+const MIN_STALL: Duration = Duration::from_secs(3);
 
 /// What a trial waits for. It decides how late the timers of the application may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -200,6 +205,15 @@ impl<'a> Trial<'a> {
     /// Returns whether the trial is in a bounded wait that decides whether it has failed.
     pub fn suspects_failure(&self) -> bool {
         matches!(&self.script, Script::Rounds(rounds) if rounds.suspects_failure())
+    }
+
+    /// Returns whether no computation explains that the application makes no progress.
+    pub fn is_stalled(&self) -> bool {
+        let timing = self.app.baseline.map(|baseline| baseline.timing);
+        timing.is_some_and(|timing| {
+            let usual = timing.per_input + timing.gap + timing.startup;
+            self.app.clock.stalled() > (usual * STALL_FACTOR).max(MIN_STALL)
+        })
     }
 
     pub fn serving_instances(&self) -> Vec<Instance> {

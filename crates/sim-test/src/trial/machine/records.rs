@@ -20,6 +20,8 @@ use crate::trial::record::Miss;
 const ABORTS: [bool; 7] = [false, true, true, true, false, true, true];
 /// For each of the next inputs of a topic, the number of inputs until its second copy.
 const REPEAT_DISTANCES: [usize; 4] = [12, 1, 6, 1];
+/// Each name is used twice. The values have 1 to 128 bytes, so their lengths take one or two.
+const REPEATED_HEADERS: usize = 24;
 /// For large batches, the inputs of one write are padded to this size together.
 const LARGE_WRITE_BYTES: usize = 3_000_000;
 
@@ -34,6 +36,8 @@ struct Repetition {
 struct Changes {
     format: BatchFormat,
     adds_empty_header: bool,
+    repeats_headers: bool,
+    has_one_partition: bool,
     /// The most inputs in one write that was padded.
     largest_write: usize,
     defects: VecDeque<Defect>,
@@ -89,6 +93,9 @@ impl Changes {
         if self.adds_empty_header {
             input.add_header("empty", Some(Vec::new()));
         }
+        for index in (0..REPEATED_HEADERS).filter(|_| self.repeats_headers) {
+            input.add_header(&format!("header-{}", index / 2), Some(vec![b'x'; 1 << (index / 3)]));
+        }
         if self.aborts.pop_front() == Some(true) {
             input.kind = RecordKind::Aborted;
         } else if let Some(distance) = self.repeat_distances.pop_front() {
@@ -129,6 +136,9 @@ impl App<'_> {
                 return result.is_some();
             }
             RecordFault::LargeBatches => round.format.is_large = true,
+            RecordFault::SmallBatches => round.format.is_small = true,
+            RecordFault::RepeatedHeaders => round.repeats_headers = true,
+            RecordFault::SkewedKeys => round.has_one_partition = true,
             RecordFault::Compression => round.format.is_compressed = true,
             RecordFault::EmptyHeader => round.adds_empty_header = true,
             RecordFault::CommittedTransactions => round.format.is_transactional = true,
@@ -157,7 +167,10 @@ impl App<'_> {
 
     /// A replay file may have a fault that no plan for this application has.
     fn is_possible(&self, fault: RecordFault) -> bool {
-        self.baseline.is_some_and(|baseline| Obstacle::find(baseline, fault).is_none())
+        // The records of a key must stay in one partition for the whole trial.
+        let can_move_keys = self.inputs.can_add_partitions && self.history.inputs().is_empty();
+        (fault != RecordFault::SkewedKeys || can_move_keys)
+            && self.baseline.is_some_and(|baseline| Obstacle::find(baseline, fault).is_none())
     }
 
     /// Changes new inputs, whose traces exist, as the faults of the round require. Returns them
@@ -170,16 +183,14 @@ impl App<'_> {
         let first_bad = inputs.len() / 2 / self.inputs.topics() * self.inputs.topics();
         for (index, mut input) in inputs.into_iter().enumerate() {
             let Some(number) = input.number else { continue };
-            if let Some(added) = &self.records.added_partition
-                && self.inputs.moves_to_added_partition(number)
-            {
-                input.partition.clone_from(added);
+            if let Some(partition) = self.changed_partition(&input, number) {
+                input.partition.clone_from(&partition);
                 let trace = &self.history.inputs()[number];
                 self.history.observe(Observation::StepSent {
                     input: number,
                     at: trace.written,
                     key: trace.key.clone(),
-                    partition: added.clone(),
+                    partition,
                 });
             }
             let round = &mut self.records.round;
@@ -203,6 +214,14 @@ impl App<'_> {
             self.records.lag = Some(lag);
         }
         Ok(records)
+    }
+
+    fn changed_partition(&self, input: &Input, number: usize) -> Option<Partition> {
+        if self.records.round.has_one_partition {
+            return Some(Partition { index: 0, ..input.partition.clone() });
+        }
+        let added = self.records.added_partition.clone();
+        added.filter(|_| self.inputs.moves_to_added_partition(number))
     }
 
     /// Records what is not an ordinary input. A cluster adds the offsets.

@@ -16,6 +16,7 @@ use super::faults::Faults;
 use super::injection::Injection;
 use super::io::Action;
 use super::recovery::recovery_time;
+use super::repetition::FetchDelay;
 use super::watchdog::{Advice, Watchdog};
 use crate::baseline::Baseline;
 use crate::claim::highest_bound;
@@ -64,6 +65,7 @@ pub struct Rounds<'a> {
     round: Round,
     pub faults: Faults<'a>,
     watchdog: Watchdog<'a>,
+    fetch_delay: FetchDelay,
     /// When the round began, or a send last failed in it.
     working_since: WaitStart,
     has_expired_again: bool,
@@ -92,6 +94,7 @@ impl<'a> Rounds<'a> {
             round: new_round(first, 0),
             faults: Faults::new(baseline, Vec::new(), 0),
             watchdog: Watchdog::new(baseline, 0),
+            fetch_delay: FetchDelay::default(),
             working_since: WaitStart::default(),
             has_expired_again: false,
         }
@@ -175,8 +178,10 @@ impl<'a> Rounds<'a> {
         } else if app.history.evaluations.violation.is_some() {
             return Ok(false);
         }
+        self.watchdog.notice_late_recovery(app);
         check_before_restart(app);
         app.supervisor.set_fault_active(self.faults.is_active());
+        self.fetch_delay.poll(app, self.faults.is_active());
         self.expire_again(app);
         while let Some(phase) = self.next_phase(app)? {
             self.enter(phase);

@@ -133,6 +133,11 @@ impl Supervisor {
         self.of_process(process).filter(|instance| instance.state == RunState::Running)
     }
 
+    /// Returns whether an instance has got SIGTERM, and still runs.
+    pub fn is_terminating(&self, name: &str) -> bool {
+        self.alive().any(|instance| *instance.id == *name && instance.kill_at.is_some())
+    }
+
     pub fn is_alive(&self, name: &str) -> bool {
         self.alive().any(|instance| *instance.id == *name)
     }

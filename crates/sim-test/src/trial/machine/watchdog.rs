@@ -4,6 +4,7 @@
 //! that it has hung. It is then restarted, which shows whether its inputs were waiting or lost. An
 //! idle application without such work is restarted much sooner, and that is no failure.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use seedlog::error::ErrorCode;
@@ -21,6 +22,8 @@ use crate::verdict::{Waits, extra_tables, missing};
 
 /// The time after the long wait in which the sink is read, and a loss is judged.
 const JUDGING_TIME: Duration = Duration::from_secs(30);
+/// The time in which new inputs are written.
+const ARRIVAL_TIME: Duration = Duration::from_secs(15);
 /// Even with the real clock, an application may back off for long after a fault of this length.
 const LONG_FAULT: Duration = Duration::from_mins(1);
 
@@ -37,6 +40,12 @@ struct Restart {
     missing: Vec<usize>,
 }
 
+/// The state near the end of the long wait. It counts even if the application then continues.
+struct Overdue {
+    hang: Hang,
+    last_progress: Instant,
+}
+
 pub struct Watchdog<'a> {
     pub baseline: &'a Baseline,
     pub unfinished: Unfinished,
@@ -44,8 +53,11 @@ pub struct Watchdog<'a> {
     pub is_waiting: bool,
     pub has_restarted: bool,
     has_requested_inputs: bool,
+    /// The stall before those inputs. Their arrival alone counts as progress.
+    first_stall: Option<Range<Instant>>,
     had_long_fault: bool,
     hang: Option<Restart>,
+    overdue: Option<Overdue>,
     next_poll: Instant,
 }
 
@@ -84,8 +96,10 @@ impl<'a> Watchdog<'a> {
             is_waiting: false,
             has_restarted: false,
             has_requested_inputs: false,
+            first_stall: None,
             had_long_fault: false,
             hang: None,
+            overdue: None,
             next_poll: Instant::ZERO,
         }
     }
@@ -93,6 +107,7 @@ impl<'a> Watchdog<'a> {
     /// Takes the place of `poll` while a fault is active. `longest` is the longest that has fired.
     pub fn on_fault(&mut self, history: &History, longest: Duration) {
         self.is_waiting = false;
+        self.overdue = None;
         self.had_long_fault |= longest >= LONG_FAULT;
         self.unfinished.on_fault(history);
     }
@@ -142,6 +157,20 @@ impl<'a> Watchdog<'a> {
         }
     }
 
+    /// Records the hang of an application that has exited or continued at the end of the long wait.
+    /// Both happen when the brokers close its idle connections.
+    pub fn notice_late_recovery(&mut self, app: &mut App<'_>) {
+        let Some(Overdue { hang, last_progress }) = &self.overdue else { return };
+        let mut events = app.history.events.iter().rev().take_while(|event| event.at > hang.at);
+        let has_exited = events.any(|event| matches!(event.kind, EventKind::Exited(_)));
+        let has_continued = app.clock.last_progress() > *last_progress;
+        if has_exited || (has_continued && app.now() >= hang.since + long_wait(app)) {
+            app.history.observed.hang = self.overdue.take().map(|overdue| overdue.hang);
+        } else if has_continued {
+            self.overdue = None;
+        }
+    }
+
     /// Restarts an application that makes no progress, and ends the trial if that does not help.
     pub fn poll(&mut self, app: &mut App<'_>) -> Result<Advice, Stall> {
         let limit = if app.have_all_started() { app.limits.stall } else { app.limits.start };
@@ -174,6 +203,7 @@ impl<'a> Watchdog<'a> {
             self.restart(app, limit)?;
         } else if watches_hangs && !self.has_requested_inputs && self.needs_inputs(app) {
             self.has_requested_inputs = true;
+            self.first_stall = Some(app.clock.last_progress()..app.now());
             return Ok(Advice::WriteInputs);
         } else if self.is_waiting {
             self.wait(app)?;
@@ -201,6 +231,9 @@ impl<'a> Watchdog<'a> {
         app.poll_stalled_for(long_wait(app));
         let is_over = app.clock.stalled() >= long_wait(app) + JUDGING_TIME
             && !app.may_have_worked_within(JUDGING_TIME);
+        if self.hang.is_none() && app.history.hang.is_none() && claims_progress(app) {
+            self.overdue = self.prove_overdue(app);
+        }
         let unskipped = app.clock.stalled_unskipped();
         let is_outside = app.history.has_outside_server && claims_progress(app);
         // On a busy machine, skipping works and takes longer.
@@ -214,6 +247,7 @@ impl<'a> Watchdog<'a> {
         } else if self.hang.is_some() {
             return Err(self.give_up(app));
         }
+        self.overdue = None;
         let waited = app.clock.stalled();
         debug!(?waited, stuck = self.unfinished.stuck.len(), "the application has hung");
         if claims_progress(app) {
@@ -224,6 +258,21 @@ impl<'a> Watchdog<'a> {
         }
         self.hang = Some(Restart { at: app.now(), missing: self.unfinished.missing_inputs() });
         self.restart(app, waited)
+    }
+
+    /// Returns the hang of the inputs that have waited for almost the whole long wait.
+    fn prove_overdue(&self, app: &App<'_>) -> Option<Overdue> {
+        let last_progress = app.clock.last_progress();
+        let first_stall = self.first_stall.clone();
+        let since = first_stall
+            .filter(|stall| last_progress < stall.end + ARRIVAL_TIME)
+            .map_or(last_progress, |stall| stall.start);
+        if app.now().since(since) < long_wait(app) - JUDGING_TIME {
+            return None;
+        }
+        let mut hang = Hang { since, ..self.prove_hang(app).ok()? };
+        hang.inputs.retain(|input| app.history.inputs()[*input].written <= since);
+        (!hang.inputs.is_empty()).then_some(Overdue { hang, last_progress })
     }
 
     fn prove_hang(&self, app: &App<'_>) -> Result<Hang, Doubt> {

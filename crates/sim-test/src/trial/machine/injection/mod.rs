@@ -56,6 +56,9 @@ pub struct Injection {
     pub fault: ParsedFault,
     pub rule: String,
     pub is_armed: bool,
+    pub armed_at: Instant,
+    /// Whether its request did not come, so that the next fault has taken its turn.
+    pub is_skipped: bool,
     /// Whether a kill at an early commit follows it.
     pub precedes_kill: bool,
     /// The number of matching requests that it has let pass.
@@ -86,6 +89,8 @@ impl Injection {
             fault: planned.parse()?,
             rule,
             is_armed: false,
+            armed_at: Instant::ZERO,
+            is_skipped: false,
             precedes_kill: false,
             passed: 0,
             victim: None,
@@ -101,6 +106,10 @@ impl Injection {
             miss: None,
             registry_failures: 0,
         })
+    }
+
+    pub const fn is_pending(&self) -> bool {
+        self.victim.is_none() && !self.is_skipped
     }
 
     pub fn is_active(&self) -> bool {
@@ -153,6 +162,7 @@ impl Injection {
     pub fn arm(&mut self, app: &mut App<'_>) {
         debug!(rule = self.rule, trigger = ?self.fault.trigger, "the fault is armed");
         self.is_armed = true;
+        self.armed_at = app.now();
         self.registry_failures = app.status.registry_failures;
         self.delay_flush(app, true);
         app.actions.extend(self.trigger_action(&self.rule));
@@ -188,7 +198,7 @@ impl Injection {
 
     /// Removes the rule of a fault that has not fired, so that it cannot fire in a later round.
     pub fn disarm(&self, app: &mut App<'_>) {
-        if !self.is_armed || self.victim.is_some() {
+        if !self.is_armed || !self.is_pending() {
             return;
         }
         self.delay_flush(app, false);
@@ -317,6 +327,12 @@ impl Injection {
                 return has_noticed || !is_alive || !is_member || waited >= limits.long;
             }
             Step::Join => return self.has_joined(app, instance.process(), waited),
+            Step::Hold if is_alive && self.planned.millis.is_some() => {
+                if !app.clock.has_reached(self.since + self.planned.latency()) {
+                    return false;
+                }
+                app.control(Control::Release(self.rule.clone()));
+            }
             Step::Hold if is_alive && waited < self.hold_time(app) => return false,
             Step::Hold if is_alive => app.control(Control::Release(self.rule.clone())),
             Step::Hold => app.control(Control::Drop(self.rule.clone())),
@@ -410,7 +426,9 @@ impl Injection {
 
     fn signal(&mut self, app: &mut App<'_>, instance: &Instance, signal: Signal) {
         self.has_signaled = true;
-        if !app.supervisor.is_alive(instance) {
+        // No supervisor sends SIGTERM twice, and some applications exit at once if one does.
+        let is_repeated = signal == Signal::SIGTERM && app.supervisor.is_terminating(instance);
+        if !app.supervisor.is_alive(instance) || is_repeated {
             return self.on_signal_missed(instance);
         }
         if signal == Signal::SIGTERM {

@@ -167,6 +167,7 @@ pub fn rule(fault: &ParsedFault, name: &str) -> Option<ClientRule> {
     let effect = match fault.effect.failure() {
         Some(Failure::Kafka(failure)) => client_effect(failure),
         None if matches!(fault.effect, Effect::KafkaOutage(_)) => ClientEffect::Close,
+        None if let Effect::Slow { latency, .. } = fault.effect => ClientEffect::Delay(latency),
         Some(_) | None => ClientEffect::Hold,
     };
     let mut rule = ClientRule::new(name.into(), clients(fault), *api, effect);
@@ -258,7 +259,9 @@ fn effect_steps(fault: &ParsedFault, context: Context<'_>) -> Vec<Step> {
         Effect::Fail(Failure::Disconnect, Extent::Period(time)) => {
             vec![Step::Disconnect, Step::Period(time), release]
         }
-        Effect::Fail(_, Extent::Period(time)) | Effect::SlowResponse(time) => {
+        Effect::Fail(_, Extent::Period(time))
+        | Effect::SlowResponse(time)
+        | Effect::Slow { period: time, .. } => {
             vec![Step::Period(time), release]
         }
     }

@@ -1,0 +1,108 @@
+//! Draws the inputs of a chain: their number, their size, their batches and their partitions.
+
+use seedlog::rng::Rng;
+
+use super::scaled;
+use crate::fault::Action::{self, *};
+use crate::fault::{Class, Fault, MAX_PADDED_BYTES};
+use crate::pace::BacklogLimits;
+use crate::plan::Planner;
+
+const FORMATS: [Action; 7] = [
+    Compression,
+    EmptyHeader,
+    RepeatedHeaders,
+    LargeBatches,
+    SmallBatches,
+    CommittedTransactions,
+    CompactedInput,
+];
+/// All are above the default, which an application may rely on.
+const PARTITIONS: [i32; 4] = [5, 8, 8, 16];
+const MIN_RECORD_BYTES: u64 = 100;
+/// More than one fetch returns for each of the default partitions.
+const MAX_BACKLOG_BYTES: u64 = 5_000_000;
+const MAX_STEADY_SECONDS: u64 = 20;
+
+pub struct Shapes {
+    /// Whether the class `load` is chosen.
+    pub are_tested_alone: bool,
+    formats: Vec<Fault>,
+    skew: Option<Fault>,
+    steady_input: Option<Fault>,
+    backlog: Option<Fault>,
+    max_inputs: u64,
+    can_pad: bool,
+    accepts_partitions: bool,
+    /// librdkafka is known to commit past unread transactional input when it gives up a partition.
+    avoids_markers: bool,
+}
+
+fn number(count: usize) -> u64 {
+    count.try_into().unwrap_or(u64::MAX)
+}
+
+impl Shapes {
+    pub fn new(planner: &Planner<'_>) -> Shapes {
+        let format = |action: Action| {
+            let is_chosen = planner.scope.classes.contains(&action.class());
+            planner
+                .at_receiver(action)
+                .filter(|fault| is_chosen && planner.obstacle(fault).is_none())
+        };
+        let has_librdkafka =
+            planner.baseline.history.signatures.values().any(|client| client.is_librdkafka());
+        let is_only_class = planner.scope.classes == [Class::Load];
+        let max_inputs = number(BacklogLimits::SMALL.size(planner.baseline));
+        Shapes {
+            are_tested_alone: planner.scope.classes.contains(&Class::Load),
+            formats: FORMATS.into_iter().filter_map(format).collect(),
+            skew: format(SkewedKeys),
+            steady_input: planner.at_receiver(SteadyInput),
+            backlog: planner.at_receiver(Backlog),
+            max_inputs: if is_only_class { max_inputs * 8 } else { max_inputs },
+            can_pad: planner.has_input_topics(),
+            accepts_partitions: planner.accepts_partitions(),
+            avoids_markers: has_librdkafka && planner.scope.avoids_known_issues(),
+        }
+    }
+
+    /// `has_faults` says whether other faults follow.
+    pub fn draw(&self, rng: &mut Rng, begins_trial: bool, has_faults: bool) -> Vec<Fault> {
+        let mut faults = Vec::new();
+        if rng.chance(1, 2) || !has_faults {
+            faults.extend(self.formats.iter().filter(|_| rng.chance(2, 5)).cloned());
+        }
+        if has_faults && self.avoids_markers {
+            faults.retain(|fault| fault.action != CommittedTransactions);
+        }
+        if faults.iter().any(|fault| fault.action == LargeBatches) {
+            faults.retain(|fault| fault.action != SmallBatches);
+        }
+        let chooses_partitions = begins_trial && self.accepts_partitions && rng.chance(1, 4);
+        if chooses_partitions && rng.chance(1, 3) {
+            faults.extend(self.skew.clone());
+        }
+        // A format needs enough inputs to fill its batches.
+        let needs_backlog = chooses_partitions || !has_faults || !faults.is_empty();
+        if needs_backlog || rng.chance(1, 3) {
+            faults.extend(self.draw_backlog(rng, chooses_partitions));
+        } else if let Some(steady) = self.steady_input.clone().filter(|_| rng.chance(1, 4)) {
+            faults.push(Fault { seconds: Some(scaled(rng, 1, MAX_STEADY_SECONDS)), ..steady });
+        }
+        faults
+    }
+
+    fn draw_backlog(&self, rng: &mut Rng, chooses_partitions: bool) -> Option<Fault> {
+        let inputs = scaled(rng, 2, self.max_inputs);
+        let max_bytes = (MAX_BACKLOG_BYTES / inputs).min(number(MAX_PADDED_BYTES));
+        let bytes =
+            (self.can_pad && rng.chance(1, 3)).then(|| scaled(rng, MIN_RECORD_BYTES, max_bytes));
+        Some(Fault {
+            inputs: inputs.try_into().ok(),
+            record_bytes: bytes.and_then(|bytes| bytes.try_into().ok()),
+            partitions: chooses_partitions.then(|| rng.pick(&PARTITIONS)),
+            ..self.backlog.clone()?
+        })
+    }
+}

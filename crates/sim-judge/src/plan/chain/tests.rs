@@ -1,0 +1,101 @@
+use std::collections::BTreeSet;
+
+use seedlog::message::Api;
+use seedlog::rng::Rng;
+
+use super::{includes, scaled};
+use crate::baseline::Baseline;
+use crate::clock::ClockKind;
+use crate::coverage::{Coverage, Status};
+use crate::fault::Action::*;
+use crate::fault::{Class, Fault, When};
+use crate::fixtures::{copier, plan_scope};
+use crate::plan::{Case, Plan, Scope, Shard};
+use crate::tests::calls::caller;
+
+fn simulated(mut baseline: Baseline) -> Baseline {
+    baseline.history.observed.clock = ClockKind::Simulated;
+    baseline
+}
+
+fn chains(baseline: &Baseline, scope: &Scope, count: usize) -> Vec<Case> {
+    let mut plan = Plan::new(baseline, scope);
+    std::iter::from_fn(|| plan.chain(true)).take(count).collect()
+}
+
+fn faults(baseline: &Baseline, scope: &Scope) -> Vec<Fault> {
+    chains(baseline, scope, 1_000).into_iter().flat_map(|case| case.faults).collect()
+}
+
+#[test]
+fn a_scaled_number_is_in_its_range_and_reaches_both_ends() {
+    let rng = &mut Rng::from_number(1);
+    let numbers = BTreeSet::from_iter((0..2_000).map(|_| scaled(rng, 3, 50)));
+    assert_eq!([numbers.first(), numbers.last()], [Some(&3), Some(&50)]);
+    assert_eq!(scaled(rng, 100, 7), 7);
+}
+
+#[test]
+fn every_drawn_fault_is_valid_and_from_a_chosen_class() {
+    for baseline in [copier(), caller(&["POST /charges"])].map(simulated) {
+        for class in Class::DEFAULT {
+            for fault in faults(&baseline, &Scope { classes: vec![class], ..plan_scope() }) {
+                assert!(fault.parse().is_ok(), "{fault:?}");
+                assert!(fault.action.class() == class || fault.action.is_workload(), "{fault:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn seeds_and_shards_draw_different_chains_and_one_seed_the_same() {
+    let draw = |seed, index| {
+        chains(&copier(), &Scope { seed, shard: Shard::new(index, 2), ..plan_scope() }, 5)
+    };
+    assert_eq!(draw(1, 0), draw(1, 0));
+    assert_ne!(draw(1, 0), draw(2, 0));
+    assert_ne!(draw(1, 0), draw(1, 1));
+}
+
+#[test]
+fn long_faults_need_the_simulated_clock_and_can_be_skipped() {
+    let has_long = |baseline, scope| faults(&baseline, &scope).iter().any(Fault::is_long);
+    assert!(has_long(simulated(copier()), plan_scope()));
+    assert!(!has_long(copier(), plan_scope()));
+    assert!(!has_long(simulated(copier()), Scope { skips_long_faults: true, ..plan_scope() }));
+}
+
+#[test]
+fn at_most_one_fault_of_a_chain_stops_brokers() {
+    for case in chains(&simulated(copier()), &plan_scope(), 1_000) {
+        let stops = |fault: &&Fault| matches!(fault.action, BrokerCrash | BrokerRestart);
+        assert!(case.faults.iter().filter(stops).count() <= 1, "{case:?}");
+    }
+}
+
+#[test]
+fn the_faults_of_a_known_bug_are_not_drawn_again() {
+    let known = [Fault::new(Kill, "app", When::After, Api::OffsetCommit)];
+    let mut plan = Plan::new(&copier(), &plan_scope());
+    let is_drawn = |plan: &mut Plan| {
+        (0..500).filter_map(|_| plan.chain(false)).any(|case| includes(&case.faults, &known))
+    };
+    assert!(is_drawn(&mut plan));
+    plan.avoid(&known);
+    assert!(!is_drawn(&mut plan));
+}
+
+#[test]
+fn chains_run_with_the_essential_cases_and_then_take_turns_with_the_others() {
+    let mut coverage = Coverage::new(Plan::new(&copier(), &plan_scope()));
+    let mut taken = Vec::new();
+    for _ in 0..100 {
+        let id = coverage.take(None).unwrap().id;
+        coverage.entries[id].status = Status::Passed;
+        taken.push(coverage.entries[id].clone());
+    }
+    let others = taken.split_off(taken.partition_point(|entry| entry.case.is_essential));
+    assert!(taken.iter().any(|entry| entry.is_chain && !entry.is_required()));
+    assert!(others.len() > 10);
+    assert!(others.windows(2).all(|pair| pair[0].is_chain != pair[1].is_chain));
+}

@@ -1,0 +1,84 @@
+//! Chains of faults, the distinct bugs of one search, and the bounds on a recovery.
+
+use std::fs;
+use std::path::Path;
+
+use super::determinism::{project, report};
+use super::verdicts::{expect, run};
+
+const KILL: &str = "action = 'kill'\nrequest = 'Produce'";
+const FAILED_SEND: &str = "action = 'server-error'\nrequest = 'Produce'";
+
+/// Replays some faults, each given by the keys of its table.
+fn replay(directory: &Path, faults: &[&str], options: &[&str]) -> (Option<i32>, String) {
+    let mut file = fs::read_to_string(directory.join("test.toml")).expect("the file exists");
+    for fault in faults {
+        file += &format!("[[test.fault]]\nprocess = 'service'\nafter-inputs = 5\n{fault}\n");
+    }
+    fs::write(directory.join("replay.toml"), file).expect("the file is writable");
+    run(directory, &[&["test", "--replay", "replay.toml", "--reruns", "1"], options].concat())
+}
+
+#[test]
+fn the_claim_recovery_bounds_the_wait_for_a_session() {
+    let Some(directory) = &project("recovery", "exits") else { return };
+    let output = expect(replay(directory, &[KILL], &["--claim", "recovery<=20s"]), 1, "catch up");
+    assert!(output.contains("lower session.timeout.ms"), "{output}");
+    expect(replay(directory, &[KILL], &["--claim", "recovery<=soon"]), 2, "'recovery<=60s'");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_recovery_within_its_bound_holds_and_an_unexplained_one_is_pointed_out() {
+    let Some(directory) = &project("slow-recovery", "waits") else { return };
+    let claim = ["--claim", "recovery<=60s"];
+    let output = expect(replay(directory, &[KILL], &claim), 0, "recovery <= 1m");
+    assert!(!output.contains("slow:"), "{output}");
+    expect(replay(directory, &[FAILED_SEND], &[]), 0, "slow:");
+    expect(replay(directory, &[FAILED_SEND], &claim), 1, "look in its log");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_consumer_that_exits_after_ten_minutes_or_spins_is_stuck() {
+    for mode in ["exits-late", "spins-after-error"] {
+        let Some(directory) = &project(mode, mode) else { return };
+        expect(replay(directory, &[FAILED_SEND], &[]), 1, "were stuck");
+    }
+}
+
+#[test]
+fn an_error_that_kafka_does_not_return_is_refused() {
+    let Some(directory) = &project("impossible-error", "exits") else { return };
+    let fault = "action = 'retriable-error'\nrequest = 'Heartbeat'\nerror = 'UNKNOWN_MEMBER_ID'";
+    expect(replay(directory, &[fault], &[]), 2, "set error to COORDINATOR_NOT_AVAILABLE or");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_search_finds_and_shrinks_a_bug_that_no_planned_fault_reaches() {
+    let Some(directory) = &project("chain", "needs-chain") else { return };
+    let options = ["test.toml", "--faults", "load", "--budget", "10m"];
+    let found = report(directory, &options);
+    let faults = found["faults"].as_array().expect("it has a finding");
+    let actions = Vec::from_iter(faults.iter().map(|fault| &fault["action"]));
+    assert_eq!(actions, ["empty-header", "repeated-headers"], "{found}");
+    let held = report(directory, &["test.toml", "--faults", "load", "--skip", "chains"]);
+    assert!(held["verdict"] == "held" && held["chains"] == 0, "{held}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn one_search_lists_two_bugs_with_one_cause_at_their_places() {
+    let Some(directory) = &project("two-bugs", "has-two-bugs") else { return };
+    // A place is relative to the root of its repository.
+    fs::create_dir(directory.join(".git")).expect("the directory is writable");
+    let options = ["test.toml", "--faults", "errors", "--budget", "essential"];
+    let first = report(directory, &options);
+    assert!(first["text"].as_str().is_some_and(|text| text.contains("--keep-going")), "{first}");
+    let all = report(directory, &[&options[..], &["--keep-going"]].concat());
+    let further = &all["further"][0];
+    assert!(further["verdict"] == "violated" && further["place"] != all["place"], "{all}");
+    let file = further["replay"].as_str().expect("it has its own file");
+    assert_eq!(report(directory, &["--replay", file])["place"], further["place"]);
+}
