@@ -43,4 +43,6 @@ def notify(order: Order) -> None:
         logging.getLogger().exception("no mail for %s", order["id"])
 
 
+# Only a line with a level is known to belong to the traceback after it.
+logging.basicConfig()
 run(globals()[CASE])
