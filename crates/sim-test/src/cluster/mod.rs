@@ -29,8 +29,6 @@ pub use simulated::SimulatedCluster;
 pub use status::LookupTimes;
 pub use status::{ClusterStatus, OpenTransaction, may_bring_work};
 
-/// The session timeout of a member of a KIP-848 group, which the broker sets.
-
 pub fn session_timeout(history: &History, instance: &str) -> Duration {
     let requested = history.clients.get(instance).and_then(|client| client.session_timeout);
     requested.unwrap_or(crate::recovery::DEFAULT_SESSION_TIMEOUT)

@@ -365,6 +365,14 @@ fn parse(setup: &Setup, overrides: &[String]) -> Result<Text, SpecError> {
     Ok(Text::parse_scenario(&setup.file, &setup.text, overrides)?)
 }
 
+/// Lets the faults of a replay file apply to another command.
+fn aim_faults_at(spec: &mut Spec, process: &str) {
+    for fault in spec.fault.iter_mut().flatten() {
+        fault.process = process.into();
+        fault.other.iter_mut().for_each(|other| other.process = process.into());
+    }
+}
+
 fn check_jobs(spec: &Spec) -> Result<(), SpecError> {
     if spec.jobs.is_some_and(|jobs| !(1..=64).contains(&jobs)) {
         return Err(SpecError::Jobs);
@@ -428,21 +436,14 @@ impl Test {
         let processes = spec.processes(&options)?;
         options.upgrade.iter().try_for_each(|upgrade| upgrade.check(&processes))?;
         let claimed = claims::options(&spec)?;
-        if claimed.recovery.is_some() && options.skip.iter().any(|name| name == Kind::Stuck.key()) {
-            return Err(SpecError::RecoveryWithoutStuck);
-        }
         stores::check(&spec, &options)?;
         let directory = spec.directory.clone().unwrap_or_else(|| ".".into());
         let files = dotenv::EnvFiles::read(&options.env_file, &directory, options.has_images())?;
         let mut file_variables = files.variables.clone();
         file_variables.retain(|name, _| std::env::var_os(name).is_none());
         environment::check_variables(&spec, &options, &file_variables)?;
-        // The faults of a replay file also apply to another command.
         if let [only] = &processes[..] {
-            for fault in spec.fault.iter_mut().flatten() {
-                fault.process.clone_from(&only.name);
-                fault.other.iter_mut().for_each(|other| other.process.clone_from(&only.name));
-            }
+            aim_faults_at(&mut spec, &only.name);
         }
         setup.overrides = [claimed.overrides, spec.set.clone()].concat();
         let own_cluster = setup.text.clone();
@@ -514,6 +515,10 @@ impl Test {
 
     /// Checks and adds the parts that depend on the others.
     fn complete(&mut self) -> Result<(), SpecError> {
+        let skips_stuck = self.options.skip.iter().any(|name| name == Kind::Stuck.key());
+        if self.max_recovery.is_some() && skips_stuck {
+            return Err(SpecError::RecoveryWithoutStuck);
+        }
         for (number, entry) in (1..).zip(&self.options.accept) {
             entry.check().map_err(|error| SpecError::from(error).at(format!("accept {number}")))?;
         }

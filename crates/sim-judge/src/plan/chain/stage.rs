@@ -30,7 +30,6 @@ pub enum Stage {
     Waiting(Box<Stage>),
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "the other requests belong to the work")]
 fn step_of(link: &Link) -> Step {
     match (link.occasion, link.fault.request.api()) {
         (Occasion::Restore, _) => Step::Restore,
