@@ -20,9 +20,8 @@ fn an_instance_that_ignores_sigterm_is_killed_after_its_grace_period() {
 #[test]
 fn a_doubtful_or_invalid_line_of_an_env_file_is_named() {
     let directory = directory("env-file");
-    for [line, expected] in
-        [["V=a$$b", "warning: a.env:2: Compose"], ["set -a", "a.env:2: expected"]]
-    {
+    let warning = "warning: a.env:2: Compose reads a $ or a backslash in V differently";
+    for [line, expected] in [["V=a$$b", warning], ["set -a", "a.env:2: expected"]] {
         fs::write(directory.join("a.env"), format!("\n{line}")).expect("the file is writable");
         let args = ["test", "--env-file", "a.env", "--", "no-such-program"];
         expect(run(&directory, &args), 2, expected);

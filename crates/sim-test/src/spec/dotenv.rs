@@ -131,5 +131,6 @@ mod tests {
         assert_eq!([&files.variables["V_B"], &files.variables["V_C"]], ["a$$b"; 2]);
         let starts = Vec::from_iter(files.warnings.iter().map(|warning| &warning[..12]));
         assert_eq!(starts, ["b.env:2: Com", "b.env:3: UNS", "b.env:4: PAT"]);
+        assert!(files.warnings[0].contains(" in V_C "), "{:?}", files.warnings);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A file that has changed during the run has the simulated time of its last write, and a directory
 //! that of the last change to its entries. If the tracer has seen no such call, it has the time at
-//! which a command first asked.
+//! which a command first read its times.
 
 use std::fs;
 use std::mem::offset_of;
