@@ -4,10 +4,11 @@
     benchmarks/search.py plan --shard 1/4 --other OTHER/sim python postgres
     benchmarks/search.py finding --other OTHER/sim
 
-`essential` and `plan` test the fixed version of an example, and `finding` its buggy version. The
-builds take turns. The total is exact. The shares of the `sim` processes and of the stores are
-sampled from /proc, and the application has the rest. Needs Linux and scripts/install-test-tools,
-and for Spring also `scripts/test-examples --prepare spring-avro`.
+`essential` and `plan` test the fixed version of an example, and `finding` its buggy version.
+`essential` leaves out the random chains. The builds take turns. The total is exact. The shares of
+the `sim` processes and of the stores are sampled from /proc, and the application has the rest.
+Needs Linux and scripts/install-test-tools, and for Spring also
+`scripts/test-examples --prepare spring-avro`.
 
 A build without `--budget full` is interrupted when its progress shows that the last fault has
 begun, so its figures are a little too low.
@@ -188,6 +189,8 @@ def measure(sim: str, name: str, phase: str, shard: str) -> Result:
     usage = subprocess.run([sim, "test", "--help"], capture_output=True, text=True, check=True)
     has_budget = "`full`" in usage.stdout
     budget = {"essential": "essential", "plan": "full"}[phase] if has_budget else "10h"
+    if phase == "essential" and "`chains`" in usage.stdout:
+        command += ["--skip", "chains"]
     command += ["--shard", shard, "--budget", budget, "--", service.fixed_command]
     return run(command, None if has_budget else phase)
 
