@@ -8,10 +8,12 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
+use nix::libc;
 use nix::poll::{PollFd, PollFlags, PollTimeout};
 use seedlog_clock::Clock;
 pub use seedlog_clock::lock;
 pub use seedlog_postgres::Address;
+use socket2::SockRef;
 
 /// The size of the largest message or body.
 pub const MAX_MESSAGE: usize = 64 << 20;
@@ -87,6 +89,19 @@ impl Socket {
             Self::Tcp(stream) => (&mut &*stream).write_all(bytes),
             Self::Unix(stream) => (&mut &*stream).write_all(bytes),
         }
+    }
+
+    /// Writes what the socket accepts at once, and returns the number of bytes. It writes nothing on
+    /// macOS, where such a call may block.
+    fn write_without_blocking(&self, bytes: &[u8]) -> usize {
+        let socket = match self {
+            Self::Tcp(stream) => SockRef::from(stream),
+            Self::Unix(stream) => SockRef::from(stream),
+        };
+        if cfg!(not(target_os = "linux")) || bytes.is_empty() {
+            return 0;
+        }
+        socket.send_with_flags(bytes, libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL).unwrap_or(0)
     }
 
     pub fn shutdown(&self, how: Shutdown) {
@@ -258,7 +273,9 @@ impl Peer {
     /// Writes the output. It reads meanwhile, because the other side may be blocked in a write.
     pub fn flush(&mut self) -> io::Result<()> {
         let _hold = self.held_clock.as_ref().map(Clock::hold);
-        for chunk in std::mem::take(&mut self.output).chunks(WRITE_SIZE) {
+        let output = std::mem::take(&mut self.output);
+        let written = self.socket.write_without_blocking(&output);
+        for chunk in output[written..].chunks(WRITE_SIZE) {
             while !self.ended && self.buffered().len() < MAX_MESSAGE {
                 let mut socket = [self.socket.interest(PollFlags::POLLIN | PollFlags::POLLOUT)];
                 poll(&mut socket, PollTimeout::NONE)?;

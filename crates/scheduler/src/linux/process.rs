@@ -48,6 +48,10 @@ pub struct Process {
     pub cpu_time: Nanos,
     /// The total size of the stacks that it has mapped.
     pub stack_bytes: u64,
+    /// Its thread that has had the latest turn.
+    pub last_thread: i32,
+    /// For the harness, the last values that the tracer has written to its clock page.
+    pub clock_words: [i64; 8],
 }
 
 impl Process {
@@ -66,6 +70,8 @@ impl Process {
             vfork_parent: None,
             cpu_time: 0,
             stack_bytes: 0,
+            last_thread: id,
+            clock_words: [0; 8],
         })
     }
 }

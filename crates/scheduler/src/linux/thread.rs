@@ -34,6 +34,8 @@ pub struct Progress {
     pub result: Option<i64>,
     /// Whether it has waited for descriptors, and none has become ready.
     pub has_watched_in_vain: bool,
+    /// Whether one of them is known to be ready in this turn.
+    pub is_ready: bool,
     /// The signal mask during the wait, if the call replaces it.
     pub mask: Option<u64>,
     pub awaited_signals: u64,

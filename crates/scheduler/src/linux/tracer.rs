@@ -10,11 +10,11 @@ use seedlog_ptrace::sys::{Request, event_thread, ptrace, signal_code};
 
 use super::arch::{BLOCKED_COUNTER, Registers};
 use super::calls::{LISTENER_MARK, Outcome, work_of};
-use super::clock;
 use super::state::Tracer;
 use super::thread::Progress;
 use super::tracee::Place;
 use super::watchdog::{self, Stop};
+use super::{clock, sys};
 use crate::Error;
 use crate::policy::{Class, START, STEP, Work};
 
@@ -81,7 +81,10 @@ impl Tracer {
             has_outside_server.into(),
             has_unsupported_use.into(),
         ];
-        process.memory.set_words(page, words);
+        let process = self.process_of(id);
+        if std::mem::replace(&mut process.clock_words, words) != words {
+            process.memory.set_words(page, words);
+        }
     }
 
     fn run_turn(&mut self, id: i32) -> io::Result<()> {
@@ -91,6 +94,7 @@ impl Tracer {
         }
         self.spinning.remove(&id);
         let was_retrying = self.retrying.remove(&id);
+        self.check_watches(id);
         self.unwatch(id);
         self.write_clock(id);
         let result = self.run_calls(id);
@@ -108,6 +112,19 @@ impl Tracer {
             self.reap_killed_processes();
         }
         if self.processes.contains_key(&process) { result } else { Ok(()) }
+    }
+
+    /// Notes whether the wait of a thread is over, so that its descriptors need no new copies. That
+    /// is certain only if no other thread of its process has run, and may have closed them.
+    fn check_watches(&mut self, id: i32) {
+        let is_undisturbed = std::mem::replace(&mut self.process_of(id).last_thread, id) == id;
+        let thread = self.thread(id);
+        let mut interests =
+            Vec::from_iter(thread.watches.iter().map(|it| sys::interest(&it.file, it.events)));
+        thread.progress.is_ready = is_undisturbed
+            && !interests.is_empty()
+            && !thread.progress.has_watched_in_vain
+            && sys::poll(&mut interests, 0);
     }
 
     fn run_calls(&mut self, id: i32) -> io::Result<()> {

@@ -101,6 +101,10 @@ impl State {
     }
 
     pub fn deduplicate(&mut self, fields: &mut Arc<Fields>) {
+        // A call is published several times, and is shared after the first.
+        if Arc::strong_count(fields) > 1 {
+            return;
+        }
         match self.fields.get(fields) {
             Some(known) => *fields = known.clone(),
             None => _ = self.fields.insert(fields.clone()),

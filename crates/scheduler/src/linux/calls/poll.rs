@@ -79,7 +79,7 @@ impl Tracer {
         mask: u64,
     ) -> Handled {
         let progress = &self.threads[&id].progress;
-        if deadline == progress.started {
+        if deadline == progress.started || progress.is_ready {
             return Ok(Outcome::Run);
         } else if progress.has_watched_in_vain && self.has_passed(deadline) {
             return Ok(SUCCESS);

@@ -127,7 +127,7 @@ impl Tracer {
     }
 
     pub(super) fn read(&mut self, id: i32, call: Call) -> Handled {
-        if self.leads_to_parent(id, call.int(0)) {
+        if self.leads_to_parent(id, call.int(0)) || message_flags(&call) & libc::MSG_DONTWAIT != 0 {
             return Ok(Outcome::Run);
         }
         let Opened { kind, id: file_id, copy: Some(file) } = self.open(id, call.int(0))? else {
@@ -180,6 +180,10 @@ impl Tracer {
     pub(super) fn write(&mut self, id: i32, call: Call) -> Handled {
         if self.leads_to_parent(id, call.int(0)) {
             return Ok(Outcome::Run);
+        }
+        // These calls work only on sockets, so they need no copy of the descriptor before the delay.
+        if matches!(call.number, libc::SYS_sendto | libc::SYS_sendmsg) && self.delays_send(id) {
+            return Ok(Outcome::Wait);
         }
         let Opened { kind, id: file_id, copy } = self.open(id, call.int(0))?;
         let Some(file) = copy.filter(|_| matches!(kind, Kind::Pipe | Kind::Socket | Kind::Other))
