@@ -204,7 +204,7 @@ impl<'a> Trial<'a> {
 
     /// Returns whether the trial is in a bounded wait that decides whether it has failed.
     pub fn suspects_failure(&self) -> bool {
-        matches!(&self.script, Script::Rounds(rounds) if rounds.suspects_failure())
+        matches!(&self.script, Script::Rounds(rounds) if rounds.suspects_failure(&self.app))
     }
 
     /// Returns whether no computation explains that the application makes no progress.

@@ -104,8 +104,11 @@ impl<'a> Rounds<'a> {
         &self.round.job
     }
 
-    pub const fn suspects_failure(&self) -> bool {
+    /// Returns whether only more time is needed to tell a failure from a late output.
+    pub fn suspects_failure(&self, app: &App<'_>) -> bool {
+        let is_draining = matches!(self.phase, Phase::Draining(_) | Phase::DrainingLast(_));
         self.watchdog.is_waiting
+            || (is_draining && self.watchdog.unfinished.judgment.lacks_output(&app.test.claims))
     }
 
     pub fn begin_round(&mut self, app: &mut App<'_>) -> Result<(), Fatal> {

@@ -33,6 +33,8 @@ pub struct Cost {
     pub polls: usize,
     pub reads: usize,
     pub real_time: Duration,
+    /// From when the end of the budget would not have aborted it.
+    pub suspected_at: Option<Instant>,
 }
 
 /// Every rule holds its message. A model exits if the rule has an error.
@@ -128,6 +130,8 @@ impl<'a> World<'a> {
             }
             let status = self.status();
             self.handle(Event::Polled(Box::new(status)))?;
+            let suspected_at = self.cost.suspected_at.or(Some(now));
+            self.cost.suspected_at = suspected_at.filter(|_| self.trial.suspects_failure());
             assert!(self.deadline.is_none_or(|next| next > now), "the deadline has passed");
         }
         Ok(())
