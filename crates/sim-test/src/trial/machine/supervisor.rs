@@ -49,6 +49,7 @@ pub struct Supervised {
     /// The value of `{instance}`, which no other live instance of its process has.
     number: usize,
     pub state: RunState,
+    pub started_at: Instant,
     /// When it was last paused or ended.
     pub stopped_at: Instant,
     /// When SIGKILL follows its SIGTERM.
@@ -257,6 +258,7 @@ impl<'a> App<'a> {
             id: id.clone(),
             number,
             state: RunState::Running,
+            started_at: self.clock.now(),
             stopped_at: Instant::ZERO,
             kill_at: None,
             grace: GRACE,

@@ -71,6 +71,33 @@ fn a_long_batch_without_outputs_is_neither_a_hang_nor_a_loss() {
 }
 
 #[test]
+fn a_loss_in_a_backlog_is_suspected_before_the_time_for_its_work_is_over() {
+    let cycle = &[Poll(10), Commit, Work(4_000), Produce];
+    let kill = Fault::new(Kill, "app", After, Api::OffsetCommit);
+    let outcome = simulated().run(Model { cycle, ..CORRECT }, &[&[backlog(100), kill]]);
+    assert!(outcome.lost > 0);
+    let outputs = outcome.trial.history.inputs().iter().flat_map(Trace::outputs);
+    let last_output = outputs.map(|record| record.at).max().unwrap();
+    assert!(outcome.cost.suspected_at.unwrap() < last_output + Duration::from_mins(1));
+}
+
+#[test]
+fn steady_input_is_dense_when_a_timer_of_one_minute_fires() {
+    let outcome = simulated().run(CORRECT, &[&[steady(130)]]);
+    let history = &outcome.trial.history;
+    let longest_gap = |second: u64| {
+        let start = history.events[0].at + Duration::from_secs(second);
+        let pairs = history.inputs().windows(2);
+        let meeting = pairs.filter(|pair| {
+            pair[1].written > start && pair[0].written < start + Duration::from_secs(1)
+        });
+        meeting.map(|pair| pair[1].written.since(pair[0].written)).max().unwrap()
+    };
+    assert!(longest_gap(60) < Duration::from_millis(100));
+    assert!(longest_gap(90) > Duration::from_millis(200));
+}
+
+#[test]
 fn a_downtime_leaves_a_backlog() {
     let downtime = Fault::new(Action::Downtime, "app", Before, Api::OffsetCommit);
     let outcome = simulated().run(CORRECT, &[&[downtime]]);

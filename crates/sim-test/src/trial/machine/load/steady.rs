@@ -15,12 +15,15 @@ use crate::trial::error::Fatal;
 use crate::trial::machine::app::App;
 
 /// Each burst costs CPU time. Most gaps are therefore just below a poll timeout of 500 ms. Those
-/// at the end, and while a fault fires, are below one of 100 ms.
+/// at the end, and while a fault or a timer fires, are below one of 100 ms.
 const LONG_GAPS: Range<Duration> = Duration::from_millis(250)..Duration::from_millis(450);
 const SHORT_GAPS: Range<Duration> = Duration::from_millis(50)..Duration::from_millis(85);
 /// The gaps are short for at least the first of these times, and long for at most the second.
 const DENSE_TIME: Duration = Duration::from_secs(12);
 const MAX_SPARSE_TIME: Duration = Duration::from_secs(260);
+/// The usual timers of commits, flushes and snapshots all fire at multiples of this after a start.
+const TIMER_PERIOD: Duration = Duration::from_mins(1);
+const TIMER_MARGIN: Duration = Duration::from_secs(1);
 /// The most inputs in an ordinary burst.
 const MAX_BURST: usize = 7;
 /// One burst in so many is a large one, with at most this much work.
@@ -38,6 +41,7 @@ pub struct Steady {
     rng: Rng,
     first_input: usize,
     per_input: Duration,
+    startup: Duration,
     /// The most inputs in an ordinary burst.
     max_burst: usize,
     dense_from: Instant,
@@ -60,6 +64,7 @@ impl Steady {
             rng: Rng::from_number(0),
             first_input: app.history.inputs().len(),
             per_input: baseline.timing.per_input,
+            startup: baseline.timing.startup,
             max_burst: if works_in_batches(baseline) { MAX_BURST } else { 2 },
             dense_from: now + time.saturating_sub(DENSE_TIME).min(MAX_SPARSE_TIME),
             until: now + time,
@@ -135,9 +140,18 @@ impl Steady {
 
     fn is_dense(&self, app: &App<'_>) -> bool {
         let dense_until = self.stage_since.max(self.until) + DENSE_TIME;
-        (self.dense_from..dense_until).contains(&app.now())
+        ((self.dense_from..dense_until).contains(&app.now()) || self.may_timer_fire(app))
             && !app.awaits_session()
             && app.test.transport == Transport::Kafka
+    }
+
+    /// An instance sets its timers at some moment of its start.
+    fn may_timer_fire(&self, app: &App<'_>) -> bool {
+        let window = self.startup + TIMER_MARGIN * 2;
+        app.supervisor.running().any(|instance| {
+            let age = app.now().since(instance.started_at) + TIMER_MARGIN;
+            age >= TIMER_PERIOD && age.as_millis() % TIMER_PERIOD.as_millis() < window.as_millis()
+        })
     }
 }
 
