@@ -67,3 +67,7 @@ pub mod undecided;
 pub mod unsatisfied;
 pub mod untested;
 pub mod verdict;
+
+fn number(count: usize) -> u64 {
+    count.try_into().unwrap_or(u64::MAX)
+}

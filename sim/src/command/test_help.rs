@@ -37,8 +37,8 @@ const DETAILS: &str = "\
 Essential faults:
   A plan has more faults than a short search can try. The essential ones are the
   minimum for a pass, such as a crash just after a commit. They run first, and a
-  test that misses one is undecided. The others, and random chains of several
-  faults, use the rest of the budget.
+  test that misses one is undecided. A few random chains of several faults run
+  with them. The other faults and further chains use the rest of the budget.
 
 Identifiers:
   `sim describe` lists the faults and causes that --skip takes, and the reasons

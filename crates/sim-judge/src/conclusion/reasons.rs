@@ -7,12 +7,9 @@ use super::Undecided;
 use crate::baseline::Baseline;
 use crate::coverage::{Coverage, DeadEnd, Entry, Example, Status, TrialDoubt, round_at};
 use crate::fault::{Class, Fault, describe_all, main_fault};
+use crate::number;
 use crate::trial::End;
 use crate::undecided::{ReasonId, UndecidedReason};
-
-fn number(count: usize) -> u64 {
-    count.try_into().unwrap_or(u64::MAX)
-}
 
 /// Returns why a search without a failure shows too little, if it does.
 pub fn undecided_by_coverage(coverage: &Coverage) -> Option<Undecided> {

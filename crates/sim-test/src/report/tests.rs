@@ -8,7 +8,7 @@ use super::{ClassTable, Settings, page};
 use crate::baseline::Baseline;
 use crate::conclusion::{undecided_by_coverage, untested_class};
 use crate::coverage::{Coverage, Status};
-use crate::fault::Class;
+use crate::fault::{Action, Class};
 use crate::fixtures::{Builder, Sent, adder, copier, inserter, plan_scope};
 use crate::plan::{Plan, Scope};
 use crate::review::Review;
@@ -103,8 +103,10 @@ fn a_slow_recovery_is_named_with_its_fault() {
     let baseline = copier();
     let mut coverage = Coverage::new(Plan::new(&baseline, &plan_scope()));
     let mut builder = Builder::new();
-    let mut trial = builder.inputs(4).handle(0..4).finish(coverage.take(None).unwrap());
-    for seconds in [25, 600] {
+    builder.client().session_timeout = Some(Duration::from_secs(45));
+    builder.inputs(4).fault(Action::Kill).handle(0..4);
+    let mut trial = builder.finish(coverage.take(None).unwrap());
+    for seconds in [45, 600] {
         trial.rounds[0].recovery = Some(Duration::from_secs(seconds));
         coverage.add(&Review::new(&baseline, &trial), None);
         let text = super::rows_text(&super::rows::caveats(&coverage));

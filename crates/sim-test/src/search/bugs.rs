@@ -52,10 +52,6 @@ impl Identity {
         Identity::of(diagnosis, &example.trial, example.faults())
     }
 
-    fn of_finding(finding: &Finding) -> Identity {
-        Identity::of(&finding.diagnosis, &finding.trial, &finding.faults)
-    }
-
     /// Only some faults make an application log an error, and one place can have several calls.
     fn is_same_bug(&self, other: &Identity) -> bool {
         let has_same_origin = match (&self.place, &other.place) {
@@ -74,17 +70,19 @@ impl Identity {
 #[derive(Default)]
 pub struct Bugs {
     examined: Vec<Identity>,
+    /// One for each finding, in the same order.
+    found: Vec<Identity>,
 }
 
 impl Bugs {
     /// Returns whether a failure may be another bug than those of some findings.
     pub fn may_be_new(&self, suspect: &Suspect, findings: &[Finding]) -> bool {
         let identity = Identity::of_suspect(suspect);
-        let is_known = findings.iter().filter(|it| it.reruns.reproduced > 0).any(|finding| {
-            let has_its_faults = finding.diagnosis.violation == identity.violation
-                && finding.diagnosis.cause == identity.cause
+        let is_known = findings.iter().zip(&self.found).any(|(finding, known)| {
+            let has_its_faults = known.violation == identity.violation
+                && known.cause == identity.cause
                 && includes(suspect.example.faults(), &finding.faults);
-            has_its_faults || Identity::of_finding(finding).is_same_bug(&identity)
+            finding.reruns.reproduced > 0 && (has_its_faults || known.is_same_bug(&identity))
         });
         let similar = (self.examined.iter())
             .filter(|other| other.violation == identity.violation && other.cause == identity.cause);
@@ -94,15 +92,21 @@ impl Bugs {
     pub fn note_examined(&mut self, suspect: &Suspect) {
         self.examined.push(Identity::of_suspect(suspect));
     }
-}
 
-/// Adds a finding, unless a confirmed one has its bug. Returns whether it is new.
-pub fn add_finding(findings: &mut Vec<Finding>, finding: Finding) -> bool {
-    let identity = Identity::of_finding(&finding);
-    match findings.iter_mut().find(|known| Identity::of_finding(known).is_same_bug(&identity)) {
-        Some(earlier) if earlier.reruns.reproduced == 0 => *earlier = finding,
-        Some(_) => return false,
-        None => findings.push(finding),
+    /// Adds a finding, unless a confirmed one has its bug. Returns whether it is new.
+    pub fn add_finding(&mut self, findings: &mut Vec<Finding>, finding: Finding) -> bool {
+        let identity = Identity::of(&finding.diagnosis, &finding.trial, &finding.faults);
+        match self.found.iter().position(|known| known.is_same_bug(&identity)) {
+            Some(index) if findings[index].reruns.reproduced > 0 => return false,
+            Some(index) => {
+                findings[index] = finding;
+                self.found[index] = identity;
+            }
+            None => {
+                findings.push(finding);
+                self.found.push(identity);
+            }
+        }
+        true
     }
-    true
 }

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::bugs::{Bugs, add_finding};
+use super::bugs::Bugs;
 use super::confirm::{Doubtful, InputLimit, Suspect};
 use super::progress::Progress;
 use super::scheduler::{self, Work};
@@ -493,7 +493,7 @@ impl Search<'_> {
             if is_confirmed && keeps_going {
                 exploration.avoid(&finding.faults);
             }
-            if add_finding(findings, finding) && is_confirmed && keeps_going {
+            if dismissed.bugs.add_finding(findings, finding) && is_confirmed && keeps_going {
                 let count = findings.iter().filter(|finding| finding.reruns.reproduced > 0).count();
                 (self.console.line)(&format!("bug {count}: {summary}"));
             }

@@ -5,6 +5,7 @@ use seedlog::rng::Rng;
 use super::scaled;
 use crate::fault::Action::{self, *};
 use crate::fault::{Class, Fault, MAX_PADDED_BYTES};
+use crate::number;
 use crate::pace::BacklogLimits;
 use crate::plan::Planner;
 
@@ -36,10 +37,6 @@ pub struct Shapes {
     accepts_partitions: bool,
     /// librdkafka is known to commit past unread transactional input when it gives up a partition.
     avoids_markers: bool,
-}
-
-fn number(count: usize) -> u64 {
-    count.try_into().unwrap_or(u64::MAX)
 }
 
 impl Shapes {
