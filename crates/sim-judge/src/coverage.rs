@@ -446,9 +446,12 @@ impl Coverage {
                 && !(has_short && entry.case.is_long())
                 && state.is_none_or(|state| entry.fits(state))
         });
-        // A new trial is the only chance for the cases that need one.
+        // A new trial is the only chance for the cases that need one, and no chain has a backlog
+        // as large as the planned ones.
         let best = candidates.min_by_key(|(id, entry)| {
-            let can_wait = !entry.case.needs_new_trial() && !entry.is_at_recovery;
+            let can_wait = !entry.case.needs_new_trial()
+                && !entry.is_at_recovery
+                && !entry.case.is_backlog_alone();
             match entry.case.is_essential {
                 true => (false, 0, false, *id),
                 false => (self.is_avoided(entry), entry.attempts, can_wait, *id),

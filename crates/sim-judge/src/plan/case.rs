@@ -69,6 +69,10 @@ impl Case {
         self.position >= Position::First
     }
 
+    pub(crate) fn is_backlog_alone(&self) -> bool {
+        matches!(self.faults[..], [Fault { action: Action::Backlog, .. }])
+    }
+
     pub fn is_long(&self) -> bool {
         self.faults.iter().any(Fault::is_long)
     }

@@ -6,7 +6,7 @@ use seedlog::rng::Rng;
 use super::{includes, scaled};
 use crate::baseline::Baseline;
 use crate::clock::ClockKind;
-use crate::coverage::{Coverage, Status};
+use crate::coverage::{Coverage, Extent, Status};
 use crate::fault::Action::*;
 use crate::fault::{Class, Fault, When};
 use crate::fixtures::{copier, plan_scope};
@@ -98,4 +98,13 @@ fn chains_run_with_the_essential_cases_and_then_take_turns_with_the_others() {
     assert!(taken.iter().any(|entry| entry.is_chain && !entry.is_required()));
     assert!(others.len() > 10);
     assert!(others.windows(2).all(|pair| pair[0].is_chain != pair[1].is_chain));
+}
+
+#[test]
+fn the_largest_backlog_is_the_first_planned_case_after_the_essential_ones() {
+    let mut coverage = Coverage::new(Plan::new(&copier(), &plan_scope()));
+    coverage.extent = Extent::Plan;
+    let mut jobs = std::iter::from_fn(|| coverage.take(None));
+    let first = jobs.find(|job| !job.case.is_essential).unwrap();
+    assert_eq!(first.case.faults[0].inputs, Some(110_000));
 }
