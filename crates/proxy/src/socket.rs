@@ -91,8 +91,8 @@ impl Socket {
         }
     }
 
-    /// Writes what the socket accepts at once, and returns the number of bytes. It writes nothing on
-    /// macOS, where such a call may block.
+    /// Writes what the socket accepts at once, and returns the number of bytes. It writes nothing
+    /// on macOS, where such a call may block.
     fn write_without_blocking(&self, bytes: &[u8]) -> usize {
         let socket = match self {
             Self::Tcp(stream) => SockRef::from(stream),

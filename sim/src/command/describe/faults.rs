@@ -21,7 +21,9 @@ macro_rules! faults {
 faults! {
     SteadyInput: "About 5 to 30 inputs per second arrive without a pause.",
         "With the simulated clock, this outlasts the default timeouts of sessions, transactions \
-         and deliveries. With the real clock, it lasts about half a minute.";
+         and deliveries. With the real clock, it lasts about half a minute. Inputs to a topic are \
+         closest together at the end, and at each whole minute after a start, when the usual \
+         timers fire.";
     Backlog: "Thousands of inputs wait in several partitions, more than one fetch can return.",
         "If time is left, a fast application also gets backlogs that exceed the default buffers of \
          clients.";

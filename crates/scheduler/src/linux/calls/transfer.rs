@@ -181,7 +181,7 @@ impl Tracer {
         if self.leads_to_parent(id, call.int(0)) {
             return Ok(Outcome::Run);
         }
-        // These calls work only on sockets, so they need no copy of the descriptor before the delay.
+        // These calls work only on sockets, so the delay needs no copy of the descriptor.
         if matches!(call.number, libc::SYS_sendto | libc::SYS_sendmsg) && self.delays_send(id) {
             return Ok(Outcome::Wait);
         }
