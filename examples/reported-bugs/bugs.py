@@ -35,11 +35,12 @@ class Bug:
     packages: list[str] = field(default_factory=list)
     affected: str = ""
     fixed: str = ""
+    fails_as: str = ""
 
     @property
-    def replay(self) -> str:
-        """Where the failure of the affected release is kept, relative to the directory of a run."""
-        return f"../replays/{self.id}.toml"
+    def trigger(self) -> Path:
+        """The replay file that should reach the bug. It need not exist."""
+        return DIRECTORY / "triggers" / f"{self.id}.toml"
 
     def version(self, form: str) -> str:
         return self.affected if form == "buggy" else self.fixed
@@ -48,13 +49,8 @@ class Bug:
         """Returns where a release is installed, relative to the directory of a run."""
         return f"../releases/{self.id}-{self.version(form)}"
 
-    def is_replay(self, form: str) -> bool:
-        return bool(self.packages) and form == "fixed"
-
     def command_for(self, form: str) -> str:
         command = self.command.replace("{form}", self.buggy if form == "buggy" else form)
-        if self.is_replay(form):
-            command = f"--replay {self.replay} -- {command.partition(' -- ')[2]}"
         return command.replace("{release}", self.release(form))
 
 
@@ -73,10 +69,11 @@ class Outcome:
 Attempt = dict[str, Outcome]
 
 
-@dataclass
-class Result:
-    first: Attempt = field(default_factory=dict)
-    current: Attempt = field(default_factory=dict)
+# The attempts of one bug, under these names and those of the long searches.
+Result = dict[str, Attempt]
+FIRST = "first"
+CURRENT = "current"
+TRIGGER = "trigger"
 
 
 def read_bugs() -> list[Bug]:
@@ -85,22 +82,28 @@ def read_bugs() -> list[Bug]:
 
 def read_results(path: Path) -> dict[str, Result]:
     return {
-        name: Result(
-            first={form: Outcome(**outcome) for form, outcome in stored["first"].items()},
-            current={form: Outcome(**outcome) for form, outcome in stored["current"].items()},
-        )
-        for name, stored in json.loads(path.read_text()).items()
+        bug_id: {
+            name: {form: Outcome(**outcome) for form, outcome in attempt.items()}
+            for name, attempt in stored.items()
+        }
+        for bug_id, stored in json.loads(path.read_text()).items()
     }
 
 
-def store(path: Path, bug: Bug, form: str, outcome: Outcome) -> None:
-    """Replaces the current outcome, and never the first. Several processes may call this."""
+def store(path: Path, bug: Bug, name: str, attempt: Attempt) -> None:
+    """Replaces the attempt with this name, and never the first. Several processes may call this."""
     with (DIRECTORY / "bugs.toml").open() as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         results = read_results(path)
-        result = results.setdefault(bug.id, Result())
-        result.first.setdefault(form, outcome)
-        result.current[form] = outcome
+        result = results.setdefault(bug.id, {})
+        if bug.packages:
+            result[name] = attempt
+            if name != TRIGGER:
+                result.setdefault(FIRST, attempt)
+        else:
+            # The forms of a re-creation run separately.
+            result[name] = result.get(name, {}) | attempt
+            result[FIRST] = attempt | result.get(FIRST, {})
         temporary = path.with_suffix(".tmp")
         temporary.write_text(json.dumps(results, default=asdict, indent=2, sort_keys=True) + "\n")
         temporary.replace(path)

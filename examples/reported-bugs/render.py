@@ -1,6 +1,6 @@
 """Writes the results as Markdown."""
 
-from bugs import FORMS, Attempt, Bug, Outcome, Result, status
+from bugs import CURRENT, FIRST, FORMS, TRIGGER, Attempt, Bug, Outcome, Result, status
 
 INTRODUCTION = """\
 # Reported bugs under `sim test`
@@ -15,22 +15,26 @@ Only a first attempt estimates how many other bugs the test finds.
 GROUPS = {
     "released": "These were [selected by symptom](../examples/reported-bugs/SELECTION.md), and run "
     "on the real releases.\n"
-    "The buggy form is a search on the affected release. The fixed form replays its failure on the "
-    "release with the fix.\n"
-    "No trigger was run by hand, so a miss does not show that the program can reach its bug.",
+    "The buggy form is a default search on the affected release, with `--keep-going` if it stops "
+    "at another bug. The fixed form replays its failure on the release with the fix.",
     "studied": "These run on the real releases in the same way. They were read when the chains of "
     "faults were designed, so they do not estimate what else is found.",
     "independent": "These re-creations were also selected by symptom, and were not used to design "
     "the faults before the first attempt. Both forms have the same command line.",
     "known": "These were used to design the faults.",
 }
+LONG_SEARCHES = """\
+A bug of a real release is *reachable* if its [trigger](../examples/reported-bugs/triggers) fails on
+the affected release, and holds on the fixed one. Each search has the default classes of faults,
+`--keep-going`, one job and ten minutes. The time is that until the bug was first seen.
+"""
 
 
-def current(bug: Bug, result: Result) -> Attempt:
-    """Leaves out the outcomes of other command lines."""
+def current(bug: Bug, result: Result, name: str) -> Attempt:
+    """Returns an attempt without the outcomes of other command lines."""
     return {
         form: outcome
-        for form, outcome in result.current.items()
+        for form, outcome in result.get(name, {}).items()
         if outcome.command == bug.command_for(form)
     }
 
@@ -53,9 +57,9 @@ def table(bugs: list[Bug], results: dict[str, Result]) -> str:
     caught_now = 0
     unfinished = 0
     for bug in bugs:
-        result = results.get(bug.id, Result())
-        attempt = current(bug, result)
-        first = status(result.first, bug.other_bug_at)
+        result = results.get(bug.id, {})
+        attempt = current(bug, result, CURRENT)
+        first = status(result.get(FIRST, {}), bug.other_bug_at)
         now = status(attempt, bug.other_bug_at)
         caught_first += first == "caught"
         caught_now += now == "caught"
@@ -66,7 +70,37 @@ def table(bugs: list[Bug], results: dict[str, Result]) -> str:
     total = f"Caught: **{caught_first} of {len(bugs)}** at the first attempt, and {caught_now} now."
     if unfinished:
         total += f" {unfinished} have no complete result yet."
+    for form in FORMS:
+        attempts = [current(bug, results.get(bug.id, {}), CURRENT) for bug in bugs]
+        commits = sorted({f"`{attempt[form].commit}`" for attempt in attempts if form in attempt})
+        if commits:
+            total += f"\nThe {form} forms were last run at {', '.join(commits)}."
     return "\n".join([total, "", *rows])
+
+
+def long_searches(bugs: list[Bug], results: dict[str, Result]) -> str:
+    all_names = {name for result in results.values() for name in result}
+    names = sorted(all_names - {FIRST, CURRENT, TRIGGER})
+    caught = dict.fromkeys(names, 0)
+    reachable = 0
+    rows = [f"| {' | '.join(['Report', *names])} |", "|---" * (len(names) + 1) + "|"]
+    for bug in bugs:
+        result = results.get(bug.id, {})
+        if status(current(bug, result, TRIGGER)) != "caught":
+            continue
+        reachable += 1
+        cells = [f"[{bug.id}](#{bug.id})"]
+        for name in names:
+            attempt = current(bug, result, name)
+            text = status(attempt, bug.other_bug_at)
+            if text == "caught":
+                caught[name] += 1
+                text += f" ({attempt['buggy'].seconds:.0f} s)"
+            cells.append(text)
+        rows.append(f"| {' | '.join(cells)} |")
+    totals = [f"**{count} of {reachable}**" for count in caught.values()]
+    rows.append(f"| {' | '.join(['Caught', *totals])} |")
+    return "\n".join(rows)
 
 
 def details(bug: Bug) -> list[str]:
@@ -85,6 +119,7 @@ def render(bugs: list[Bug], results: dict[str, Result]) -> str:
     for group, description in GROUPS.items():
         members = [bug for bug in bugs if bug.group == group]
         blocks += [f"## The {group} set", description, table(members, results)]
+    blocks += ["## Reachable bugs", LONG_SEARCHES.rstrip(), long_searches(bugs, results)]
     blocks.append("## Causes and command lines")
     for bug in bugs:
         blocks += details(bug)

@@ -4,8 +4,19 @@ from dataclasses import replace
 from itertools import product
 from pathlib import Path
 
-from bug_report import REPORT, RESULTS, plan
-from bugs import FORMS, Attempt, Outcome, Result, read_bugs, read_results, status, store
+from bug_report import REPORT, RESULTS, plan_default
+from bugs import (
+    CURRENT,
+    FIRST,
+    FORMS,
+    TRIGGER,
+    Attempt,
+    Outcome,
+    read_bugs,
+    read_results,
+    status,
+    store,
+)
 from render import render
 
 BUG = read_bugs()[0]
@@ -29,33 +40,58 @@ def test_the_first_attempt_is_kept(tmp_path: Path) -> None:
     path = tmp_path / "results.json"
     path.write_text("{}")
     for verdict in ("held", "undecided", "violated"):
-        store(path, BUG, "buggy", attempt(buggy=verdict)["buggy"])
-    assert read_results(path) == {BUG.id: Result(attempt(buggy="held"), attempt(buggy="violated"))}
+        store(path, BUG, CURRENT, attempt(buggy=verdict))
+    expected = {FIRST: attempt(buggy="held"), CURRENT: attempt(buggy="violated")}
+    assert read_results(path) == {BUG.id: expected}
+
+
+def test_a_search_of_a_release_replaces_both_forms_and_a_trigger_is_no_first_attempt(
+    tmp_path: Path,
+) -> None:
+    path = tmp_path / "results.json"
+    path.write_text("{}")
+    bug = replace(BUG, packages=["a"])
+    caught = attempt(buggy="violated", fixed="held")
+    missed = attempt(buggy="held")
+    store(path, bug, TRIGGER, caught)
+    for result in (missed, caught, missed):
+        store(path, bug, CURRENT, result)
+    assert read_results(path) == {BUG.id: {TRIGGER: caught, FIRST: missed, CURRENT: missed}}
+
+
+def test_only_a_reachable_bug_counts_for_a_long_search() -> None:
+    caught = attempt(buggy="violated", fixed="held")
+    for trigger, total in ((caught, "**1 of 1**"), (attempt(buggy="held"), "**0 of 0**")):
+        text = render([BUG], {BUG.id: {TRIGGER: trigger, "seed 1": caught}})
+        assert f"| Caught | {total} |" in text
 
 
 def test_another_command_line_invalidates_only_the_current_result() -> None:
     caught = attempt(buggy="violated", fixed="held")
-    results = {BUG.id: Result(caught, caught)}
+    results = {BUG.id: {FIRST: caught, CURRENT: caught}}
     assert "| caught | caught |" in render([BUG], results)
     assert "| caught | not run |" in render([replace(BUG, command="other")], results)
 
 
 def test_another_bug_does_not_count() -> None:
     caught = attempt(buggy="violated", fixed="held")
-    text = render([replace(BUG, other_bug_at=["0000000"])], {BUG.id: Result(caught, caught)})
+    text = render(
+        [replace(BUG, other_bug_at=["0000000"])], {BUG.id: {FIRST: caught, CURRENT: caught}}
+    )
     assert "**0 of 1**" in text
 
 
 def test_identical_command_lines_run_once() -> None:
     other = replace(BUG, id="other", buggy="other")
-    assert [run.bugs for run in plan([BUG, other], FORMS)] == [[BUG], [other], [BUG, other]]
+    assert [run.bugs for run in plan_default([BUG, other], FORMS)] == [[BUG], [other], [BUG, other]]
 
 
-def test_a_fixed_release_replays_the_failure_of_the_affected_one() -> None:
+def test_only_the_affected_release_is_searched() -> None:
     command = "--input orders -- {release}/service"
     bug = replace(BUG, id="a", command=command, packages=["a@{version}"], affected="1", fixed="2")
-    assert bug.command_for("buggy") == "--input orders -- ../releases/a-1/service"
-    assert bug.command_for("fixed") == "--replay ../replays/a.toml -- ../releases/a-2/service"
+    assert bug.command_for("fixed") == "--input orders -- ../releases/a-2/service"
+    assert len(plan_default([bug], FORMS)) == 1
+    assert plan_default([bug], ["fixed"]) == []
 
 
 def test_the_report_is_up_to_date() -> None:
