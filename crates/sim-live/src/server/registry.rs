@@ -16,6 +16,10 @@ use tokio::sync::{oneshot, watch};
 use super::http::{Failure, check_sender, read_body, response};
 
 const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+/// A client may retry without a backoff. After this many errors in one outage, each further one is
+/// delayed, so that the rest of a long outage takes little work.
+const PROMPT_ERRORS: u64 = 1_000;
+const ERROR_DELAY: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy, Default)]
 enum Outage {
@@ -48,6 +52,17 @@ struct State {
     hosts: BTreeSet<String>,
 }
 
+impl State {
+    const fn delays_errors(&self) -> bool {
+        match self.outage {
+            Outage::None | Outage::Until(_) => false,
+            Outage::After(requests) => {
+                self.traffic.requests.saturating_sub(requests) > PROMPT_ERRORS
+            }
+        }
+    }
+}
+
 /// A running registry. It stops when its last clone is dropped.
 #[derive(Clone)]
 pub struct RegistryServer {
@@ -70,6 +85,8 @@ async fn handle(state: &Mutex<State>, request: Request) -> Result<Response, Fail
     let silence = lock(state).silence.as_ref().map(watch::Sender::subscribe);
     if let Some(mut silence) = silence.filter(|_| result.is_err()) {
         let _ = silence.changed().await;
+    } else if lock(state).delays_errors() {
+        tokio::time::sleep(ERROR_DELAY).await;
     }
     result
 }
@@ -179,5 +196,21 @@ impl RegistryServer {
         let mut state = lock(&self.state);
         state.outage = Outage::None;
         state.silence = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_errors_after_the_first_thousand_of_an_outage_are_delayed() {
+        let mut state = State { outage: Outage::After(5_000), ..State::default() };
+        state.traffic.requests = 6_000;
+        assert!(!state.delays_errors());
+        state.traffic.requests = 6_001;
+        assert!(state.delays_errors());
+        state.outage = Outage::None;
+        assert!(!state.delays_errors());
     }
 }
