@@ -408,7 +408,8 @@ impl Search<'_> {
         for rounds in candidates {
             if best.as_ref().is_none_or(|attempt| attempt.failures.is_empty()) {
                 let faults = trial.faults_in(rounds);
-                best = Some(if suspect.is_chain || load::changes_inputs(&faults) {
+                let has_rounds = faults.iter().any(|fault| fault.new_round);
+                best = Some(if suspect.is_chain || has_rounds || load::changes_inputs(&faults) {
                     limited.attempt_shrunk(baseline, &faults, &suspect, has_passed)?
                 } else {
                     self.attempt_simplest(baseline, &faults, &suspect, has_passed)?
