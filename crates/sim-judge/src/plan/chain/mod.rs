@@ -92,7 +92,7 @@ impl Chains {
             if links.is_empty() && !self.shapes.are_tested_alone {
                 return None;
             }
-            let mut faults = self.shapes.draw(&mut self.rng, begins_trial, !links.is_empty());
+            let mut faults = self.shapes.draw(&mut self.rng, begins_trial, &links);
             let has_own_partitions = faults.iter().any(Fault::affects_later_rounds);
             faults.extend(links);
             let is_known = self.avoided.iter().any(|failure| includes(&faults, failure));

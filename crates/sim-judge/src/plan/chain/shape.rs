@@ -1,5 +1,7 @@
 //! Draws the inputs of a chain: their number, their size, their batches and their partitions.
 
+use std::time::Duration;
+
 use seedlog::rng::Rng;
 
 use super::scaled;
@@ -24,6 +26,10 @@ const MIN_RECORD_BYTES: u64 = 100;
 /// More than one fetch returns for each of the default partitions.
 const MAX_BACKLOG_BYTES: u64 = 5_000_000;
 const MAX_STEADY_SECONDS: u64 = 20;
+/// For a slow handler, this outlasts the usual timeouts of sessions and rebalances, but not
+/// `max.poll.interval.ms`.
+const SLOW_BACKLOG: BacklogLimits =
+    BacklogLimits { work: Duration::from_mins(4), ..BacklogLimits::SMALL };
 
 pub struct Shapes {
     /// Whether the class `load` is chosen.
@@ -33,6 +39,8 @@ pub struct Shapes {
     steady_input: Option<Fault>,
     backlog: Option<Fault>,
     max_inputs: u64,
+    /// The most that an instance can finish after SIGTERM.
+    max_inputs_at_shutdown: u64,
     can_pad: bool,
     accepts_partitions: bool,
     /// librdkafka is known to commit past unread transactional input when it gives up a partition.
@@ -50,22 +58,25 @@ impl Shapes {
         let has_librdkafka =
             planner.baseline.history.signatures.values().any(|client| client.is_librdkafka());
         let is_only_class = planner.scope.classes == [Class::Load];
-        let max_inputs = number(BacklogLimits::SMALL.size(planner.baseline));
+        let small = number(BacklogLimits::SMALL.size(planner.baseline));
+        let slow = number(SLOW_BACKLOG.size(planner.baseline));
         Shapes {
             are_tested_alone: planner.scope.classes.contains(&Class::Load),
             formats: FORMATS.into_iter().filter_map(format).collect(),
             skew: format(SkewedKeys),
             steady_input: planner.at_receiver(SteadyInput),
             backlog: planner.at_receiver(Backlog),
-            max_inputs: if is_only_class { max_inputs * 8 } else { max_inputs },
+            max_inputs: if is_only_class { slow.max(small * 8) } else { slow },
+            max_inputs_at_shutdown: small,
             can_pad: planner.has_input_topics(),
             accepts_partitions: planner.accepts_partitions(),
             avoids_markers: has_librdkafka && planner.scope.avoids_known_issues(),
         }
     }
 
-    /// `has_faults` says whether other faults follow.
-    pub fn draw(&self, rng: &mut Rng, begins_trial: bool, has_faults: bool) -> Vec<Fault> {
+    /// `links` are the faults that follow.
+    pub fn draw(&self, rng: &mut Rng, begins_trial: bool, links: &[Fault]) -> Vec<Fault> {
+        let has_faults = !links.is_empty();
         let mut faults = Vec::new();
         if rng.chance(1, 2) || !has_faults {
             faults.extend(self.formats.iter().filter(|_| rng.chance(2, 5)).cloned());
@@ -83,15 +94,24 @@ impl Shapes {
         // A format needs enough inputs to fill its batches.
         let needs_backlog = chooses_partitions || !has_faults || !faults.is_empty();
         if needs_backlog || rng.chance(1, 3) {
-            faults.extend(self.draw_backlog(rng, chooses_partitions));
+            let has_shutdown =
+                links.iter().any(|link| link.action == Terminate || link.action.is_rollout());
+            let max_inputs =
+                if has_shutdown { self.max_inputs_at_shutdown } else { self.max_inputs };
+            faults.extend(self.draw_backlog(rng, max_inputs, chooses_partitions));
         } else if let Some(steady) = self.steady_input.clone().filter(|_| rng.chance(1, 4)) {
             faults.push(Fault { seconds: Some(scaled(rng, 1, MAX_STEADY_SECONDS)), ..steady });
         }
         faults
     }
 
-    fn draw_backlog(&self, rng: &mut Rng, chooses_partitions: bool) -> Option<Fault> {
-        let inputs = scaled(rng, 2, self.max_inputs);
+    fn draw_backlog(
+        &self,
+        rng: &mut Rng,
+        max_inputs: u64,
+        chooses_partitions: bool,
+    ) -> Option<Fault> {
+        let inputs = scaled(rng, 2, max_inputs);
         let max_bytes = (MAX_BACKLOG_BYTES / inputs).min(number(MAX_PADDED_BYTES));
         let bytes =
             (self.can_pad && rng.chance(1, 3)).then(|| scaled(rng, MIN_RECORD_BYTES, max_bytes));

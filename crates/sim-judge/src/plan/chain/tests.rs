@@ -1,4 +1,5 @@
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use seedlog::message::Api;
 use seedlog::rng::Rng;
@@ -107,4 +108,18 @@ fn the_largest_backlog_is_the_first_planned_case_after_the_essential_ones() {
     let mut jobs = std::iter::from_fn(|| coverage.take(None));
     let first = jobs.find(|job| !job.case.is_essential).unwrap();
     assert_eq!(first.case.faults[0].inputs, Some(110_000));
+}
+
+#[test]
+fn a_slow_handler_gets_minutes_of_work_unless_it_must_shut_down() {
+    let mut baseline = simulated(copier());
+    baseline.timing.per_input = Duration::from_secs(1);
+    let chains = chains(&baseline, &plan_scope(), 500);
+    let largest_with = |action| {
+        let matching = chains.iter().filter(|it| it.faults.iter().any(|it| it.action == action));
+        let backlogs = matching.flat_map(|chain| &chain.faults).filter(|it| it.action == Backlog);
+        backlogs.filter_map(|backlog| backlog.inputs).max().unwrap()
+    };
+    assert!(largest_with(Kill) > 60);
+    assert!(largest_with(Terminate) < 60);
 }
