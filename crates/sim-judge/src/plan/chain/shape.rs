@@ -59,7 +59,10 @@ impl Shapes {
             planner.baseline.history.signatures.values().any(|client| client.is_librdkafka());
         let is_only_class = planner.scope.classes == [Class::Load];
         let small = number(BacklogLimits::SMALL.size(planner.baseline));
-        let slow = number(SLOW_BACKLOG.size(planner.baseline));
+        // A recovery includes the work on the backlog.
+        let limits_recovery = planner.baseline.scope.max_recovery.is_some();
+        let slow =
+            if limits_recovery { small } else { number(SLOW_BACKLOG.size(planner.baseline)) };
         Shapes {
             are_tested_alone: planner.scope.classes.contains(&Class::Load),
             formats: FORMATS.into_iter().filter_map(format).collect(),
@@ -94,8 +97,9 @@ impl Shapes {
         // A format needs enough inputs to fill its batches.
         let needs_backlog = chooses_partitions || !has_faults || !faults.is_empty();
         if needs_backlog || rng.chance(1, 3) {
-            let has_shutdown =
-                links.iter().any(|link| link.action == Terminate || link.action.is_rollout());
+            let has_shutdown = links
+                .iter()
+                .any(|link| matches!(link.action, Terminate | RollingReplacement | ScaleOutAndIn));
             let max_inputs =
                 if has_shutdown { self.max_inputs_at_shutdown } else { self.max_inputs };
             faults.extend(self.draw_backlog(rng, max_inputs, chooses_partitions));

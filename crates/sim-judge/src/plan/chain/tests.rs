@@ -8,7 +8,7 @@ use super::{includes, scaled};
 use crate::baseline::Baseline;
 use crate::clock::ClockKind;
 use crate::coverage::{Coverage, Extent, Status};
-use crate::fault::Action::*;
+use crate::fault::Action::{self, *};
 use crate::fault::{Class, Fault, When};
 use crate::fixtures::{copier, plan_scope};
 use crate::plan::{Case, Plan, Scope, Shard};
@@ -110,16 +110,20 @@ fn the_largest_backlog_is_the_first_planned_case_after_the_essential_ones() {
     assert_eq!(first.case.faults[0].inputs, Some(110_000));
 }
 
+/// Returns the largest backlog of the chains that have some action.
+fn largest_backlog_with(baseline: &Baseline, action: Action) -> usize {
+    let mut chains = chains(baseline, &plan_scope(), 500);
+    chains.retain(|chain| chain.faults.iter().any(|fault| fault.action == action));
+    let faults = chains.iter().flat_map(|chain| &chain.faults);
+    faults.filter(|fault| fault.action == Backlog).filter_map(|fault| fault.inputs).max().unwrap()
+}
+
 #[test]
-fn a_slow_handler_gets_minutes_of_work_unless_it_must_shut_down() {
+fn a_slow_handler_gets_minutes_of_work_unless_it_must_shut_down_or_recover_in_time() {
     let mut baseline = simulated(copier());
     baseline.timing.per_input = Duration::from_secs(1);
-    let chains = chains(&baseline, &plan_scope(), 500);
-    let largest_with = |action| {
-        let matching = chains.iter().filter(|it| it.faults.iter().any(|it| it.action == action));
-        let backlogs = matching.flat_map(|chain| &chain.faults).filter(|it| it.action == Backlog);
-        backlogs.filter_map(|backlog| backlog.inputs).max().unwrap()
-    };
-    assert!(largest_with(Kill) > 60);
-    assert!(largest_with(Terminate) < 60);
+    assert!(largest_backlog_with(&baseline, Kill) > 60);
+    assert!(largest_backlog_with(&baseline, Terminate) < 60);
+    baseline.scope.max_recovery = Some(Duration::from_secs(60));
+    assert!(largest_backlog_with(&baseline, Kill) < 60);
 }

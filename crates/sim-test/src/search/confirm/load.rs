@@ -1,4 +1,4 @@
-//! Confirms a failure with the chain, the rounds or the load that showed it, and then reduces those.
+//! Confirms a failure with the chain, the rounds or the load that showed it, and reduces those.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
