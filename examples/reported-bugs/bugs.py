@@ -3,7 +3,6 @@
 import fcntl
 import json
 import tomllib
-from collections.abc import Collection
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
@@ -36,6 +35,7 @@ class Bug:
     affected: str = ""
     fixed: str = ""
     fails_as: str = ""
+    fails_with: str = ""
 
     @property
     def trigger(self) -> Path:
@@ -98,7 +98,7 @@ def store(path: Path, bug: Bug, name: str, attempt: Attempt) -> None:
         result = results.setdefault(bug.id, {})
         if bug.packages:
             result[name] = attempt
-            if name != TRIGGER:
+            if name == CURRENT:
                 result.setdefault(FIRST, attempt)
         else:
             # The forms of a re-creation run separately.
@@ -109,11 +109,20 @@ def store(path: Path, bug: Bug, name: str, attempt: Attempt) -> None:
         temporary.replace(path)
 
 
-def status(attempt: Attempt, other_bug_at: Collection[str] = ()) -> str:
+def is_other_bug(bug: Bug, outcome: Outcome) -> bool:
+    """Returns whether the buggy form has failed, but not as reported."""
+    if outcome.commit in bug.other_bug_at:
+        return True
+    has_kind = outcome.kind == (bug.fails_as or bug.kind)
+    has_cause = bug.fails_with in ("", outcome.cause)
+    return bool(bug.packages) and outcome.verdict == "violated" and not (has_kind and has_cause)
+
+
+def status(bug: Bug, attempt: Attempt) -> str:
     verdicts = {form: outcome.verdict for form, outcome in attempt.items()}
     if not verdicts:
         return "not run"
-    if "buggy" in attempt and attempt["buggy"].commit in other_bug_at:
+    if "buggy" in attempt and is_other_bug(bug, attempt["buggy"]):
         return "another bug"
     if verdicts.get("fixed") == "violated":
         return "the fix fails"

@@ -25,8 +25,9 @@ GROUPS = {
 }
 LONG_SEARCHES = """\
 A bug of a real release is *reachable* if its [trigger](../examples/reported-bugs/triggers) fails on
-the affected release, and holds on the fixed one. Each search has the default classes of faults,
-`--keep-going`, one job and ten minutes. The time is that until the bug was first seen.
+the affected release, and holds on the fixed one. Each search has the command line given below, one
+job and ten minutes of wall time. One that stops at another bug is repeated with `--keep-going`. The
+time is that until the last search first saw the bug.
 """
 
 
@@ -59,8 +60,8 @@ def table(bugs: list[Bug], results: dict[str, Result]) -> str:
     for bug in bugs:
         result = results.get(bug.id, {})
         attempt = current(bug, result, CURRENT)
-        first = status(result.get(FIRST, {}), bug.other_bug_at)
-        now = status(attempt, bug.other_bug_at)
+        first = status(bug, result.get(FIRST, {}))
+        now = status(bug, attempt)
         caught_first += first == "caught"
         caught_now += now == "caught"
         unfinished += first in ("not run", "incomplete")
@@ -86,13 +87,13 @@ def long_searches(bugs: list[Bug], results: dict[str, Result]) -> str:
     rows = [f"| {' | '.join(['Report', *names])} |", "|---" * (len(names) + 1) + "|"]
     for bug in bugs:
         result = results.get(bug.id, {})
-        if status(current(bug, result, TRIGGER)) != "caught":
+        if status(bug, current(bug, result, TRIGGER)) != "caught":
             continue
         reachable += 1
         cells = [f"[{bug.id}](#{bug.id})"]
         for name in names:
             attempt = current(bug, result, name)
-            text = status(attempt, bug.other_bug_at)
+            text = status(bug, attempt)
             if text == "caught":
                 caught[name] += 1
                 text += f" ({attempt['buggy'].seconds:.0f} s)"

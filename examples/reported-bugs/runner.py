@@ -5,13 +5,14 @@ import os
 import shlex
 import shutil
 import subprocess
+import sys
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from bugs import DIRECTORY, FORMS, ROOT, Attempt, Bug, Outcome, ReportError
+from bugs import DIRECTORY, FORMS, ROOT, Attempt, Bug, Outcome, ReportError, is_other_bug
 
 WORK = ROOT / "target" / "bug-report"
 SEARCH_PATH = os.pathsep.join([str(WORK / "venv" / "bin"), *os.get_exec_path()])
@@ -53,22 +54,33 @@ class Runner:
 
         Only a search that has stopped at another bug is repeated with `--keep-going`.
         """
-        directory = prepare(bug)
         attempt: Attempt = {}
-        for further_options in ([], ["--keep-going"]):
-            report = self.test(bug, "buggy", directory, [*options, *further_options])
-            if "fixed" not in attempt:
-                attempt = {"buggy": report.outcome}
-            for finding in report.findings:
-                if finding.outcome.kind != (bug.fails_as or bug.kind):
-                    continue
-                fixed = self.test(bug, "fixed", directory, ["--replay", finding.replay]).outcome
-                attempt = {"buggy": finding.outcome, "fixed": fixed}
-                if fixed.verdict == "held":
-                    return attempt
-            if report.outcome.verdict != "violated":
-                break
+        try:
+            for attempt in self.attempts(bug, options):
+                if "fixed" in attempt and attempt["fixed"].verdict == "held":
+                    break
+        except ReportError as error:
+            if not attempt:
+                raise
+            # The verdict of a first attempt must not be lost.
+            print(f"{bug.id}: {error}", file=sys.stderr)
         return attempt
+
+    def attempts(self, bug: Bug, options: Sequence[str]) -> Iterator[Attempt]:
+        """Yields the result so far after each run of `sim test`."""
+        directory = prepare(bug)
+        report = self.test(bug, "buggy", directory, options)
+        yield {"buggy": report.outcome}
+        yield from self.replay_findings(bug, directory, report)
+        if report.outcome.verdict == "violated":
+            report = self.test(bug, "buggy", directory, [*options, "--keep-going"])
+            yield from self.replay_findings(bug, directory, report)
+
+    def replay_findings(self, bug: Bug, directory: Path, report: Report) -> Iterator[Attempt]:
+        for finding in report.findings:
+            if not is_other_bug(bug, finding.outcome):
+                fixed = self.test(bug, "fixed", directory, ["--replay", finding.replay])
+                yield {"buggy": finding.outcome, "fixed": fixed.outcome}
 
     def test(self, bug: Bug, form: str, directory: Path, options: Sequence[str] = ()) -> Report:
         arguments = shlex.split(bug.command_for(form))

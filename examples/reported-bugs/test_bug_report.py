@@ -31,9 +31,9 @@ def attempt(**verdicts: str) -> Attempt:
 
 def test_a_bug_is_caught_only_if_it_fails_and_its_fix_holds() -> None:
     for buggy, fixed in product(["held", "violated", "undecided"], repeat=2):
-        is_caught = status(attempt(buggy=buggy, fixed=fixed)) == "caught"
+        is_caught = status(BUG, attempt(buggy=buggy, fixed=fixed)) == "caught"
         assert is_caught == (buggy == "violated" and fixed == "held")
-    assert status(attempt(buggy="violated")) == "incomplete"
+    assert status(BUG, attempt(buggy="violated")) == "incomplete"
 
 
 def test_the_first_attempt_is_kept(tmp_path: Path) -> None:
@@ -45,7 +45,7 @@ def test_the_first_attempt_is_kept(tmp_path: Path) -> None:
     assert read_results(path) == {BUG.id: expected}
 
 
-def test_a_search_of_a_release_replaces_both_forms_and_a_trigger_is_no_first_attempt(
+def test_a_search_of_a_release_replaces_both_forms_and_only_a_default_one_is_the_first(
     tmp_path: Path,
 ) -> None:
     path = tmp_path / "results.json"
@@ -53,10 +53,10 @@ def test_a_search_of_a_release_replaces_both_forms_and_a_trigger_is_no_first_att
     bug = replace(BUG, packages=["a"])
     caught = attempt(buggy="violated", fixed="held")
     missed = attempt(buggy="held")
-    store(path, bug, TRIGGER, caught)
+    store(path, bug, "seed 1", caught)
     for result in (missed, caught, missed):
         store(path, bug, CURRENT, result)
-    assert read_results(path) == {BUG.id: {TRIGGER: caught, FIRST: missed, CURRENT: missed}}
+    assert read_results(path) == {BUG.id: {"seed 1": caught, FIRST: missed, CURRENT: missed}}
 
 
 def test_only_a_reachable_bug_counts_for_a_long_search() -> None:
@@ -79,6 +79,15 @@ def test_another_bug_does_not_count() -> None:
         [replace(BUG, other_bug_at=["0000000"])], {BUG.id: {FIRST: caught, CURRENT: caught}}
     )
     assert "**0 of 1**" in text
+
+
+def test_a_release_must_fail_with_the_reported_kind_and_cause() -> None:
+    bug = replace(BUG, packages=["a"], kind="stuck", fails_with="stop-at-gap")
+    result = attempt(buggy="violated", fixed="held")
+    for kind, cause in product(["stuck", "lost"], ["stop-at-gap", "hang"]):
+        result["buggy"] = replace(result["buggy"], kind=kind, cause=cause)
+        is_reported = kind == "stuck" and cause == "stop-at-gap"
+        assert status(bug, result) == ("caught" if is_reported else "another bug")
 
 
 def test_identical_command_lines_run_once() -> None:
