@@ -115,7 +115,7 @@ def parse_arguments(bugs: list[Bug]) -> argparse.Namespace:
     choose = parser.add_mutually_exclusive_group().add_argument
     choose("--form", choices=FORMS, help="search only this form; a fixed release is never searched")
     choose("--triggers", action="store_true", help="replay the triggers on the real releases")
-    choose("--seed", metavar="N", type=int, help="search real releases for ten CPU minutes each")
+    choose("--seed", metavar="N", type=int, help="search each real release for ten minutes")
     add("--build", metavar="COMMIT", help="with --seed: SEEDLOG_SIM is a build of this commit")
     add("--jobs", metavar="N", type=int, default=1, help="the number of tests at a time")
     add("--render", action="store_true", help="only write the report from the stored results")
