@@ -157,8 +157,7 @@ pub struct Tracer {
     /// The threads that block in the kernel, and those that the watchdog has interrupted.
     pub blocked: BTreeSet<i32>,
     pub spinning: BTreeSet<i32>,
-    /// Whether the application is stalled, and the CPU time of its spinning threads in all stalls.
-    pub is_stalled: bool,
+    /// The CPU time of spinning threads while the application was stalled.
     pub spin_in_stalls: Nanos,
     /// The threads that wait for a lock.
     pub retrying: BTreeSet<i32>,
@@ -205,7 +204,6 @@ impl Tracer {
             file_times: BTreeMap::new(),
             blocked: BTreeSet::new(),
             spinning: BTreeSet::new(),
-            is_stalled: false,
             spin_in_stalls: 0,
             retrying: BTreeSet::new(),
             idle_limit: None,

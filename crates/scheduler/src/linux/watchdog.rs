@@ -14,8 +14,8 @@ use super::arch::Registers;
 use super::state::Tracer;
 use super::sys;
 use super::tracee::is_asleep;
-use crate::Disturbance;
-use crate::policy::{Class, Precision};
+use crate::policy::{Class, MAX_SPIN_DELAY, Precision};
+use crate::{Activity, Disturbance};
 
 const TICK: Nanos = 5 * MILLISECOND;
 /// A thread blocks in the kernel if it is asleep at this many ticks in a row.
@@ -25,9 +25,8 @@ const SPIN_TIME: Nanos = 3 * SECOND;
 /// The same once a thread of its process has spun.
 const LATER_SPIN_TIME: Nanos = 15 * MILLISECOND;
 /// After this much CPU time in a stall, a thread is not taken to compute anything. It then runs
-/// only once in this delay.
+/// only once in [`MAX_SPIN_DELAY`].
 const MAX_SPIN_IN_STALL: Nanos = 5 * SECOND;
-const STALLED_SPIN_DELAY: Nanos = 2 * SECOND;
 /// A loop only waits if this many samples of its registers equal earlier ones.
 const REPEATED_SAMPLES: usize = 3;
 const MAX_SAMPLES: usize = 100;
@@ -155,10 +154,10 @@ impl Tracer {
         let program = procfs::program(thread.process);
         self.note(Disturbance::Spin { program });
         self.process_of(id).has_spun = true;
-        if self.is_stalled {
+        if self.policy.activity == Activity::Stalled {
             self.spin_in_stalls += time;
             if self.spin_in_stalls > MAX_SPIN_IN_STALL {
-                return self.policy.delay(id, STALLED_SPIN_DELAY);
+                return self.policy.delay(id, MAX_SPIN_DELAY);
             }
         }
         self.spinning.insert(id);

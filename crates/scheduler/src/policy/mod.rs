@@ -11,7 +11,8 @@ mod work;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use self::work::Workload;
-pub use self::work::{MAX_CLOCK_READS, Work, has_long_delays};
+pub use self::work::{MAX_CLOCK_READS, MAX_SPIN_DELAY, Work, has_long_delays};
+use crate::Activity;
 
 /// A duration, or a time on the monotonic clock.
 pub type Nanos = i64;
@@ -91,8 +92,8 @@ pub struct Policy {
     servers: BTreeSet<Entry>,
     /// The timeouts of servers expire at multiples of this.
     server_interval: Nanos,
-    /// Whether the application only polls, so that long delays would cost much and show nothing.
-    pub is_resting: bool,
+    /// Unless the application works, long delays would cost much and show nothing.
+    pub activity: Activity,
 }
 
 pub const fn round_up(time: Nanos, unit: Nanos) -> Nanos {
@@ -110,7 +111,7 @@ impl Policy {
             timeouts: BTreeSet::new(),
             servers: BTreeSet::new(),
             server_interval: STEP,
-            is_resting: false,
+            activity: Activity::Working,
         }
     }
 
@@ -211,7 +212,7 @@ impl Policy {
     pub fn charge(&mut self, id: Id, work: Work) -> bool {
         let thread = self.threads.get_mut(&id);
         let Some(delay) =
-            thread.and_then(|thread| thread.workload.add(self.now, work, self.is_resting))
+            thread.and_then(|thread| thread.workload.add(self.now, work, self.activity))
         else {
             return false;
         };

@@ -87,6 +87,31 @@ fn a_thread_that_polls_lets_the_time_pass() {
     assert_eq!(stores[0].thread, 1);
 }
 
+/// Returns the time in which a thread does some work in a loop.
+fn time_for(activity: Activity, work: &[Work]) -> Nanos {
+    let mut policy = Policy::new(0);
+    policy.activity = activity;
+    policy.add(1, Class::Application, 0);
+    for work in work {
+        if policy.charge(1, *work) {
+            policy.advance_to(policy.deadlines().first.unwrap());
+        }
+    }
+    policy.now() - START
+}
+
+#[test]
+fn a_thread_that_only_reads_the_clock_in_a_stall_soon_has_waited_ten_minutes() {
+    let minute = 60_000 * MILLISECOND;
+    let spin = |reads| [vec![Work::Send], vec![Work::ClockReads; reads]].concat();
+    assert!(time_for(Activity::Stalled, &spin(650)) > 10 * minute);
+    assert!(time_for(Activity::Resting, &spin(650)) < minute);
+    let polls_and_sends = spin(130).repeat(5);
+    assert!(time_for(Activity::Stalled, &polls_and_sends) < minute);
+    let starts = [Work::ClockReads; 650];
+    assert!(time_for(Activity::Stalled, &starts) < minute);
+}
+
 #[test]
 fn a_paused_thread_takes_its_turn_when_it_continues() {
     let mut policy = Policy::new(0);

@@ -1,6 +1,7 @@
 //! How much simulated time the work of one thread takes.
 
 use super::{Class, MILLISECOND, Nanos, Precision, STEP};
+use crate::Activity;
 use crate::random::{Stream, derive};
 
 /// A thread is delayed once its work in one step has this cost. Otherwise a loop that polls would
@@ -16,6 +17,11 @@ const MAX_BUSY_DELAY: Nanos = 10 * MILLISECOND;
 /// A thread that has spent this many budgets without a wait is taken to poll in a loop.
 const POLLING_BUDGETS: i64 = 1_000;
 const POLLING_DELAY: Nanos = 50 * MILLISECOND;
+/// In a stall, a thread is taken to spin once it has spent this many budgets since it last sent
+/// something. Each further one lengthens its delay, so that a long wait takes little real time.
+const SPINNING_BUDGETS: i64 = 200;
+const SPIN_DELAY_INCREMENT: Nanos = 10 * MILLISECOND;
+pub const MAX_SPIN_DELAY: Nanos = 2_000 * MILLISECOND;
 const MAX_SEND_STEPS: i64 = 3;
 const MAX_START_STEPS: i64 = 50;
 /// With long delays, the seed chooses one of these. One in that many calls is then delayed.
@@ -65,6 +71,8 @@ pub struct Workload {
     /// Whether a delay has ended its last step, and not a wait.
     was_delayed: bool,
     spent_budgets: i64,
+    /// The budgets since it last sent or waited. A thread that has never sent may be starting.
+    silent_budgets: Option<i64>,
     long_delays: u32,
 }
 
@@ -81,6 +89,7 @@ impl Workload {
             cost: 0,
             was_delayed: false,
             spent_budgets: 0,
+            silent_budgets: None,
             long_delays: 0,
         }
     }
@@ -102,36 +111,46 @@ impl Workload {
         self.cost = 0;
         if !std::mem::take(&mut self.was_delayed) {
             self.spent_budgets = 0;
+            self.silent_budgets = self.silent_budgets.and(Some(0));
             self.long_delays = 0;
         }
     }
 
-    pub fn add(&mut self, now: Nanos, work: Work, is_resting: bool) -> Option<Delay> {
+    pub fn add(&mut self, now: Nanos, work: Work, activity: Activity) -> Option<Delay> {
         if self.class == Class::Harness {
             return None;
         } else if self.step != now {
             self.begin_step(now);
         }
-        if is_resting {
+        if activity != Activity::Working {
             self.long_delays = MAX_LONG_DELAYS;
+        }
+        if work == Work::Send {
+            self.silent_budgets = Some(0);
         }
         let delay = match work {
             Work::Start => Some(draw_delay(&mut self.durations, MAX_START_STEPS)),
             Work::Send => Some(draw_delay(&mut self.durations, MAX_SEND_STEPS)),
-            Work::File => self.spend(FILE_COST),
-            Work::Call => self.spend(CALL_COST),
-            Work::ClockReads => self.spend(BUDGET),
+            Work::File => self.spend(FILE_COST, activity),
+            Work::Call => self.spend(CALL_COST, activity),
+            Work::ClockReads => self.spend(BUDGET, activity),
         };
         self.was_delayed = delay.is_some();
         delay
     }
 
-    fn spend(&mut self, cost: i64) -> Option<Delay> {
+    fn spend(&mut self, cost: i64, activity: Activity) -> Option<Delay> {
         self.cost += cost;
         if self.cost < BUDGET {
             return self.long_delay();
         }
         self.spent_budgets += 1;
+        self.silent_budgets = self.silent_budgets.map(|count| count + 1);
+        let spins = self.silent_budgets.unwrap_or(0) - SPINNING_BUDGETS;
+        if activity == Activity::Stalled && spins > 0 {
+            let time = MAX_SPIN_DELAY.min(POLLING_DELAY + spins * SPIN_DELAY_INCREMENT);
+            return Some(Delay { time, precision: Precision::MayBeLate });
+        }
         if self.spent_budgets > POLLING_BUDGETS {
             return Some(Delay { time: POLLING_DELAY, precision: Precision::MayBeLate });
         }

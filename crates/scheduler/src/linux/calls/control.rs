@@ -6,6 +6,7 @@ use seedlog_ptrace::call::{Call, failure};
 use seedlog_ptrace::time::{MILLISECOND, to_duration};
 
 use super::{Handled, Outcome, SUCCESS};
+use crate::Activity;
 use crate::platform::protocol::{self, Access, Attempt};
 use crate::platform::state::{Question, Tracer};
 use crate::platform::sys::{self, from_size};
@@ -28,8 +29,11 @@ impl Tracer {
         match request {
             protocol::AWAIT_IDLE => {
                 self.policy.set_server_interval(first.cast_signed());
-                self.policy.is_resting = second != 0;
-                self.is_stalled = second == protocol::STALLED;
+                self.policy.activity = match second {
+                    0 => Activity::Working,
+                    protocol::STALLED => Activity::Stalled,
+                    _ => Activity::Resting,
+                };
                 self.idle_limit = Some(round_up(self.now() + 1, MILLISECOND));
                 Ok(self.suspend(id))
             }
