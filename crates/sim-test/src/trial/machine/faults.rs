@@ -431,6 +431,7 @@ impl<'a> Faults<'a> {
         let victims = self.injections.iter().filter_map(|injection| injection.victim.as_ref());
         let mut instances = victims.filter_map(|victim| app.supervisor.find(&victim.instance));
         self.injections.iter().any(Injection::is_quiet)
+            || self.injections.iter().any(Injection::awaits_takeover)
             || instances.any(|instance| matches!(instance.state, RunState::Paused { .. }))
     }
 
@@ -463,6 +464,11 @@ impl<'a> Faults<'a> {
 
     fn is_burst_due(&self, app: &mut App<'_>, pace: Pace) -> bool {
         if app.status.cluster.awaits_timeout || self.injections.iter().any(Injection::is_quiet) {
+            return false;
+        }
+        // The inputs for a later fault would keep a pause from ever ending.
+        if self.is_within_chain() && self.bursts_since_firing >= MIN_BURSTS && self.needs_rest(app)
+        {
             return false;
         }
         self.last_burst.is_none_or(|last| {

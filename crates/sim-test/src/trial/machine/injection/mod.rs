@@ -143,6 +143,10 @@ impl Injection {
         self.is_active() && self.planned.action.delays_output()
     }
 
+    pub fn awaits_takeover(&self) -> bool {
+        self.steps.front() == Some(&Step::Takeover)
+    }
+
     /// Returns whether instances or leaders are changing, which should meet records in flight.
     pub fn is_joining(&self) -> bool {
         self.is_active()
