@@ -237,6 +237,24 @@ mod tests {
     }
 
     #[test]
+    fn the_faults_of_several_rounds_stay_in_their_rounds() {
+        let in_new_round = |action| Fault { new_round: true, ..fault(action) };
+        let rounds = [
+            fault(Action::Terminate),
+            in_new_round(Action::Kill),
+            in_new_round(Action::BrokerRestart),
+            fault(Action::Join),
+        ];
+        let fails = |faults: &[Fault]| {
+            let has = |action| faults.iter().any(|fault| fault.action == action);
+            Ok::<_, Infallible>(has(Action::Kill) && has(Action::Join))
+        };
+        let mut shrinker = Shrinker::new(&rounds, fails);
+        shrinker.drop_faults(MIDDLE).unwrap();
+        assert_eq!(shrinker.faults, [fault(Action::Kill), in_new_round(Action::Join)]);
+    }
+
+    #[test]
     fn a_chain_keeps_only_the_faults_and_lengths_that_matter() {
         let error = Some("NOT_COORDINATOR".into());
         let chain = [
