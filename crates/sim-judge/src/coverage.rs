@@ -30,6 +30,8 @@ const ESSENTIAL_ATTEMPTS: u32 = 3;
 const OTHER_ATTEMPTS: u32 = 2;
 /// The most rounds in one trial, which keeps its history and its log short.
 const MAX_ROUNDS: usize = 30;
+/// The planned cases that are not essential mostly repeat those that are.
+const CHAINS_PER_PLANNED_CASE: usize = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub enum Status {
@@ -278,8 +280,8 @@ pub struct Coverage {
     /// The first trial in which too many copies succeeded.
     pub extra_success: Option<TrialDoubt>,
     pub reactions: Reactions,
-    /// Whether the last case that was handed out is a chain.
-    has_taken_chain: bool,
+    /// The number of chains that were handed out since the last planned case.
+    chains_in_a_row: usize,
     /// The faults of each known failure.
     avoided: Vec<Vec<Fault>>,
     pub inputs: u64,
@@ -457,15 +459,15 @@ impl Coverage {
                 false => (self.is_avoided(entry), entry.attempts, can_wait, *id),
             }
         });
-        let is_chain_due =
-            best.is_none_or(|(_, entry)| self.is_avoided(entry)) || !self.has_taken_chain;
+        let is_chain_due = best.is_none_or(|(_, entry)| self.is_avoided(entry))
+            || self.chains_in_a_row < CHAINS_PER_PLANNED_CASE;
         let planned = best.map(|(id, _)| id);
         let id = if self.extent == Extent::Unlimited && !has_essential && is_chain_due {
             self.add_chain(state).or(planned)?
         } else {
             planned?
         };
-        self.has_taken_chain = self.entries[id].is_chain;
+        self.chains_in_a_row = if self.entries[id].is_chain { self.chains_in_a_row + 1 } else { 0 };
         self.entries[id].status = Status::Running;
         Some(Job { id, case: self.entries[id].case.clone() })
     }

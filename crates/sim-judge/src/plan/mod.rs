@@ -110,6 +110,8 @@ impl Plan {
             ranked.extend(planner.long_faults(&mut plan.omitted));
         }
         ranked.retain(|entry| plan.allows(&entry.case));
+        let repeats = ranked.iter_mut().filter(|entry| planner.repeats_output(&entry.case));
+        repeats.for_each(Ranked::make_optional);
         plan.cases = order::sort(ranked);
         plan.cases.retain(|case| case.shard(scope.shard.count) == scope.shard.index);
         plan

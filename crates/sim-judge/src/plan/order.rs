@@ -67,6 +67,11 @@ impl Ranked {
         }
         self
     }
+
+    pub fn make_optional(&mut self) {
+        self.case.is_essential = false;
+        self.rank.tier = self.rank.tier.max(Tier::Data);
+    }
 }
 
 /// Returns how many of 54 public bug reports had a trigger of this class. The races are those among
@@ -97,13 +102,12 @@ fn subsumes(loaded: &Fault, single: &Fault, has_calls: bool) -> bool {
 
 /// Makes the single faults optional that an essential case under load includes.
 pub fn demote_subsumed(singles: &mut [Ranked], loaded: &[Case], has_calls: bool) {
-    for Ranked { rank, case } in singles {
+    for entry in singles {
         let mut essential = loaded.iter().filter(|other| other.is_essential);
-        if let [single] = &case.faults[..]
+        if let [single] = &entry.case.faults[..]
             && essential.any(|other| subsumes(other.main_fault(), single, has_calls))
         {
-            case.is_essential = false;
-            rank.tier = rank.tier.max(Tier::Data);
+            entry.make_optional();
         }
     }
 }

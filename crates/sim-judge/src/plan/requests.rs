@@ -11,7 +11,8 @@ use super::{Case, Planner, Position, SLOW_START, early_kill, fault_at};
 use crate::fault::Action::{self, *};
 use crate::fault::When::{self, After, Before};
 use crate::fault::{DATA_APIS, Fault, LOOKUP_APIS, OTHER_APIS, Target};
-use crate::history::RequestKind;
+use crate::history::{Destination, RequestKind};
+use crate::rules::Rule;
 
 /// The faults that find most bugs. A test holds only if they have had their effect.
 const ESSENTIAL: [(Action, When, Api); 23] = [
@@ -67,6 +68,34 @@ impl Planner<'_> {
             }
         }
         ranked
+    }
+
+    /// Returns whether a case tests a producer's settings at a changelog or a repartition topic,
+    /// although the same producer writes an output. The same case at that output tests them too.
+    pub(super) fn repeats_output(&self, case: &Case) -> bool {
+        let Fault { action, process, request, topic: Some(topic), .. } = &case.faults[0] else {
+            return false;
+        };
+        if !matches!(action, BrokerCrash | SlowBroker | RepeatedError | LongOutage)
+            || *request != Api::Produce
+            || !Rule::StateTopic.matches(topic)
+        {
+            return false;
+        }
+        let producers = |topic: &str| {
+            let batches = self.baseline.history.batches.iter();
+            let own = batches.filter(|it| it.by.process() == process && *it.to.topic == *topic);
+            // Only an idempotent producer has an ID.
+            BTreeSet::from_iter(own.map(|batch| batch.sequence.map(|it| it.producer)))
+        };
+        let writers = producers(topic);
+        let main = self.steady_requests(process, Api::Produce).into_iter().next();
+        main.and_then(|kind| kind.topic.as_deref()).is_some_and(|output| {
+            !writers.contains(&None)
+                && !Rule::StateTopic.matches(output)
+                && self.baseline.judged.contains(&Destination::Topic(output.into()))
+                && producers(output) == writers
+        })
     }
 
     pub(super) fn positions(&self, kind: &RequestKind) -> &'static [Position] {

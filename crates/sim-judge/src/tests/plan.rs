@@ -52,6 +52,24 @@ fn a_topic_without_tokens_gets_the_same_faults() {
 }
 
 #[test]
+fn a_changelog_does_not_repeat_the_tests_of_the_producer_that_writes_the_output() {
+    const CHANGELOG: &str = "app-totals-changelog";
+    let essential_actions = |sequence: Option<i32>| {
+        let baseline = baseline_of(|it, inputs| {
+            it.sequence = sequence;
+            it.handle(inputs.clone()).send_to(CHANGELOG, inputs, Written);
+        });
+        let mut faults = essential(&baseline);
+        faults.retain(|fault| fault.topic.as_deref() == Some(CHANGELOG));
+        Vec::from_iter(faults.into_iter().map(|fault| fault.action))
+    };
+    let of_same_producer = essential_actions(Some(0));
+    assert!(of_same_producer.contains(&ServerError));
+    assert!(!of_same_producer.contains(&RepeatedError));
+    assert!(essential_actions(None).contains(&RepeatedError));
+}
+
+#[test]
 fn each_leader_is_slow_once_and_crashes_once() {
     let baseline = baseline_of(|it, inputs| {
         it.partition += 1;

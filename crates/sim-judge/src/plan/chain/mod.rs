@@ -15,7 +15,7 @@ use seedlog::message::Api;
 use seedlog::rng::Rng;
 use strum::VariantArray as _;
 
-use self::pool::{Family, Link, Pool};
+use self::pool::{Family, Link, Occasion, Pool};
 use self::shape::Shapes;
 use self::stage::Stage;
 use super::{Case, Planner, Position, early_kill};
@@ -23,10 +23,13 @@ use crate::fault::Action::{self, *};
 use crate::fault::{Fault, MAX_SLOW_MILLIS, REPLICATION_ERRORS, retriable_errors};
 
 /// The numbers of faults in a chain, each as often as it is drawn.
-const LENGTHS: [usize; 10] = [2, 2, 3, 3, 3, 4, 4, 4, 5, 6];
+const LENGTHS: [usize; 10] = [2, 2, 3, 3, 3, 4, 4, 4, 5, MAX_LENGTH];
+const MAX_LENGTH: usize = 6;
 /// How often a chain is drawn before the plan counts as having no new one.
 const MAX_DRAWS: usize = 500;
 const MIN_DELAY_MILLIS: u64 = 50;
+/// A delay in a recovery must leave time for the next fault, such as one at a heartbeat.
+const MIN_RECOVERY_DELAY_MILLIS: u64 = 1_500;
 const MIN_SLOW_MILLIS: u64 = 20;
 /// A slow server stays slow while the other faults happen.
 const MIN_SLOW_SECONDS: u64 = 10;
@@ -87,7 +90,7 @@ impl Chains {
     pub fn draw(&mut self, begins_trial: bool) -> Option<Case> {
         (0..MAX_DRAWS).find_map(|_| {
             // A shape alone costs little, because nothing has to recover.
-            let is_shape = self.shapes.are_tested_alone && self.rng.chance(1, 6);
+            let is_shape = self.shapes.are_tested_alone && self.rng.chance(1, 4);
             let links = if is_shape { Vec::new() } else { self.draw_links() };
             if links.is_empty() && !self.shapes.are_tested_alone {
                 return None;
@@ -112,12 +115,15 @@ impl Chains {
                 .iter()
                 .filter_map(|link| families.contains(&link.family).then_some(link.fault.action)),
         );
-        actions.into_iter().filter(|_| self.rng.chance(4, 5)).collect()
+        // A long pause costs as much as five usual chains.
+        let is_kept =
+            |action: &Action| self.rng.chance(if *action == LongPause { 1 } else { 4 }, 5);
+        actions.into_iter().filter(is_kept).collect()
     }
 
     fn draw_links(&mut self) -> Vec<Fault> {
         let swarm = self.draw_swarm();
-        let length = self.rng.pick(&LENGTHS);
+        let mut length = self.rng.pick(&LENGTHS);
         let mut faults: Vec<Fault> = Vec::new();
         let mut stage = Stage::Working;
         while faults.len() < length {
@@ -129,6 +135,10 @@ impl Chains {
             let Some(link) = link else { break };
             stage = stage.after(&link);
             faults.push(self.vary(&link));
+            // A delay in a recovery matters mostly for what happens meanwhile.
+            if link.family == Family::Delay && link.occasion != Occasion::Work {
+                length = length.max(faults.len() + 1).min(MAX_LENGTH);
+            }
         }
         if let Some(first) = faults.first_mut() {
             first.after_inputs = 1 + self.rng.index(self.pool.middle * 3 / 2);
@@ -154,7 +164,8 @@ impl Chains {
         let family = pick_weighted(&mut self.rng, families, |family| stage.weight(*family))?;
         links.retain(|link| link.family == family);
         let points = BTreeSet::from_iter(links.iter().map(|link| link.point()));
-        let point = pick_weighted(&mut self.rng, points, |point| point.weight())?;
+        let has_start = earlier.iter().any(|fault| fault.action.starts_instance());
+        let point = pick_weighted(&mut self.rng, points, |point| point.weight(has_start))?;
         links.retain(|link| link.point() == point);
         Some(self.rng.pick(&links).clone())
     }
@@ -168,7 +179,10 @@ impl Chains {
             fault.millis = Some(scaled(rng, MIN_SLOW_MILLIS, MAX_SLOW_MILLIS / 4));
             fault.seconds = Some(scaled(rng, MIN_SLOW_SECONDS, max_seconds));
         } else if fault.action == Hold {
-            let least = MIN_DELAY_MILLIS * scaled(rng, 1, 20);
+            let least = match link.occasion {
+                Occasion::Work => MIN_DELAY_MILLIS * scaled(rng, 1, 20),
+                Occasion::Recovery | Occasion::Restore => MIN_RECOVERY_DELAY_MILLIS,
+            };
             fault.millis = Some(scaled(rng, least, link.longest_short() * 1_000));
         } else if fault.action.has_length() {
             fault.seconds = Some(scaled(rng, 1, max_seconds));

@@ -20,7 +20,7 @@ const LONGEST_SHORT_SECONDS: u64 = 59;
 /// With the real clock, and for a two-phase commit, whose transaction must never time out.
 const LIMITED_SECONDS: u64 = 10;
 /// The faults at the fetches with which an instance restores its state.
-const AT_RESTORE: [Action; 5] = [Hold, RetriableError, LoseResponse, Failover, Kill];
+const AT_RESTORE: [Action; 6] = [Hold, Slow, RetriableError, LoseResponse, Failover, Kill];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, VariantArray)]
 pub enum Family {
@@ -53,9 +53,14 @@ pub struct Point<'a> {
 }
 
 impl Point<'_> {
-    /// A restore takes many requests, and a fault without one can come at any moment.
-    pub const fn weight(self) -> usize {
-        if matches!(self.occasion, Occasion::Restore) || self.request.is_none() { 3 } else { 1 }
+    /// A restore takes most of the time of a start, and a fault without a request can come at any
+    /// moment. `has_start` says whether the chain has started an instance.
+    pub const fn weight(self, has_start: bool) -> usize {
+        match self.occasion {
+            Occasion::Restore if has_start => 8,
+            Occasion::Work | Occasion::Recovery if self.request.is_none() => 3,
+            Occasion::Work | Occasion::Recovery | Occasion::Restore => 1,
+        }
     }
 }
 

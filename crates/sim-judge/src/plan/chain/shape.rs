@@ -1,5 +1,6 @@
 //! Draws the inputs of a chain: their number, their size, their batches and their partitions.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use seedlog::rng::Rng;
@@ -20,6 +21,8 @@ const FORMATS: [Action; 7] = [
     CommittedTransactions,
     CompactedInput,
 ];
+/// The number of random sets of formats from which a chain takes the least familiar.
+const FORMAT_CANDIDATES: usize = 8;
 /// All are above the default, which an application may rely on.
 const PARTITIONS: [i32; 4] = [5, 8, 8, 16];
 const MIN_RECORD_BYTES: u64 = 100;
@@ -35,9 +38,12 @@ pub struct Shapes {
     /// Whether the class `load` is chosen.
     pub are_tested_alone: bool,
     formats: Vec<Fault>,
+    earlier_formats: BTreeSet<BTreeSet<Action>>,
     skew: Option<Fault>,
     steady_input: Option<Fault>,
     backlog: Option<Fault>,
+    /// Every round has about this many inputs, even without a backlog.
+    min_inputs: u64,
     max_inputs: u64,
     /// The most that an instance can finish after SIGTERM.
     max_inputs_at_shutdown: u64,
@@ -66,9 +72,11 @@ impl Shapes {
         Shapes {
             are_tested_alone: planner.scope.classes.contains(&Class::Load),
             formats: FORMATS.into_iter().filter_map(format).collect(),
+            earlier_formats: BTreeSet::new(),
             skew: format(SkewedKeys),
             steady_input: planner.at_receiver(SteadyInput),
             backlog: planner.at_receiver(Backlog),
+            min_inputs: number(planner.pace.middle()),
             max_inputs: if is_only_class { slow.max(small * 8) } else { slow },
             max_inputs_at_shutdown: small,
             can_pad: planner.has_input_topics(),
@@ -78,11 +86,11 @@ impl Shapes {
     }
 
     /// `links` are the faults that follow.
-    pub fn draw(&self, rng: &mut Rng, begins_trial: bool, links: &[Fault]) -> Vec<Fault> {
+    pub fn draw(&mut self, rng: &mut Rng, begins_trial: bool, links: &[Fault]) -> Vec<Fault> {
         let has_faults = !links.is_empty();
         let mut faults = Vec::new();
         if rng.chance(1, 2) || !has_faults {
-            faults.extend(self.formats.iter().filter(|_| rng.chance(2, 5)).cloned());
+            faults.extend(self.draw_formats(rng));
         }
         if has_faults && self.avoids_markers {
             faults.retain(|fault| fault.action != CommittedTransactions);
@@ -109,13 +117,31 @@ impl Shapes {
         faults
     }
 
+    /// Returns formats that differ much from those of earlier chains. A few chains then have every
+    /// pair of formats.
+    fn draw_formats(&mut self, rng: &mut Rng) -> Vec<Fault> {
+        let candidates = (0..FORMAT_CANDIDATES).map(|_| {
+            let actions = self.formats.iter().map(|format| format.action);
+            BTreeSet::from_iter(actions.filter(|_| rng.chance(1, 2)))
+        });
+        let chosen = candidates.max_by_key(|candidate| {
+            let earlier = self.earlier_formats.iter();
+            earlier.map(|formats| formats.symmetric_difference(candidate).count()).min()
+        });
+        let chosen = chosen.unwrap_or_default();
+        let mut faults = self.formats.clone();
+        faults.retain(|format| chosen.contains(&format.action));
+        self.earlier_formats.insert(chosen);
+        faults
+    }
+
     fn draw_backlog(
         &self,
         rng: &mut Rng,
         max_inputs: u64,
         chooses_partitions: bool,
     ) -> Option<Fault> {
-        let inputs = scaled(rng, 2, max_inputs);
+        let inputs = scaled(rng, self.min_inputs, max_inputs);
         let max_bytes = (MAX_BACKLOG_BYTES / inputs).min(number(MAX_PADDED_BYTES));
         let bytes =
             (self.can_pad && rng.chance(1, 3)).then(|| scaled(rng, MIN_RECORD_BYTES, max_bytes));

@@ -96,6 +96,7 @@ impl Stage {
             (Stage::Working, Family::Restart | Family::Rebalance | Family::Error) => 3,
             (Stage::Working, Family::Delay) => 2,
             (Stage::Recovering(_) | Stage::ShuttingDown, Family::Error | Family::Delay) => 4,
+            (Stage::Recovering(Step::Restore), Family::Rebalance) => 6,
             (Stage::Retrying(_), Family::Error) => 5,
             (Stage::Waiting(_), Family::Rebalance) => 5,
             (Stage::Waiting(_), Family::Restart) => 2,

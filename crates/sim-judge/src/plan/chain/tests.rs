@@ -7,7 +7,7 @@ use seedlog::rng::Rng;
 use super::{includes, scaled};
 use crate::baseline::Baseline;
 use crate::clock::ClockKind;
-use crate::coverage::{Coverage, Extent, Status};
+use crate::coverage::{Coverage, Entry, Extent, Status};
 use crate::fault::Action::{self, *};
 use crate::fault::{Class, Fault, When};
 use crate::fixtures::{copier, plan_scope};
@@ -59,6 +59,21 @@ fn seeds_and_shards_draw_different_chains_and_one_seed_the_same() {
 }
 
 #[test]
+fn thirty_chains_have_every_pair_of_formats_without_compression() {
+    let formats = [EmptyHeader, RepeatedHeaders, LargeBatches, CommittedTransactions];
+    for seed in 0..10 {
+        let chains = chains(&copier(), &Scope { seed, ..plan_scope() }, 30);
+        for pair in formats.into_iter().flat_map(|first| formats.map(|second| [first, second])) {
+            let has_pair = |chain: &Case| {
+                let has = |action| chain.faults.iter().any(|fault| fault.action == action);
+                pair.into_iter().all(has) && !has(Compression)
+            };
+            assert!(chains.iter().any(has_pair), "{pair:?} with seed {seed}");
+        }
+    }
+}
+
+#[test]
 fn long_faults_need_the_simulated_clock_and_can_be_skipped() {
     let has_long = |baseline, scope| faults(&baseline, &scope).iter().any(Fault::is_long);
     assert!(has_long(simulated(copier()), plan_scope()));
@@ -98,7 +113,8 @@ fn chains_run_with_the_essential_cases_and_then_take_turns_with_the_others() {
     let others = taken.split_off(taken.partition_point(|entry| entry.case.is_essential));
     assert!(taken.iter().any(|entry| entry.is_chain && !entry.is_required()));
     assert!(others.len() > 10);
-    assert!(others.windows(2).all(|pair| pair[0].is_chain != pair[1].is_chain));
+    let planned = |turns: &[Entry]| turns.iter().filter(|entry| !entry.is_chain).count();
+    assert!(others.windows(5).all(|turns| planned(turns) == 1));
 }
 
 #[test]
