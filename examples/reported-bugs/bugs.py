@@ -42,6 +42,11 @@ class Bug:
         """The replay file that should reach the bug. It need not exist."""
         return DIRECTORY / "triggers" / f"{self.id}.toml"
 
+    @property
+    def first_search(self) -> str:
+        """The name of the attempt whose first result is kept."""
+        return "seed 1" if self.group == "held-out" else CURRENT
+
     def version(self, form: str) -> str:
         return self.affected if form == "buggy" else self.fixed
 
@@ -98,7 +103,7 @@ def store(path: Path, bug: Bug, name: str, attempt: Attempt) -> None:
         result = results.setdefault(bug.id, {})
         if bug.packages:
             result[name] = attempt
-            if name == CURRENT:
+            if name == bug.first_search:
                 result.setdefault(FIRST, attempt)
         else:
             # The forms of a re-creation run separately.

@@ -13,6 +13,10 @@ A re-creation has the reported logic, so its result is not a test of the origina
 Only a first attempt estimates how many other bugs the test finds.
 """
 GROUPS = {
+    "held-out": "These were [selected by symptom](../examples/reported-bugs/SELECTION.md) after the "
+    "chains of faults were designed, and run on the real releases.\n"
+    "The buggy form is a search on the affected release with seed 1, one job and ten minutes. The "
+    "fixed form replays its failure on the release with the fix.",
     "released": "These were [selected by symptom](../examples/reported-bugs/SELECTION.md), and run "
     "on the real releases.\n"
     "The buggy form is a default search on the affected release, with `--keep-going` if it stops "
@@ -59,7 +63,7 @@ def table(bugs: list[Bug], results: dict[str, Result]) -> str:
     unfinished = 0
     for bug in bugs:
         result = results.get(bug.id, {})
-        attempt = current(bug, result, CURRENT)
+        attempt = current(bug, result, bug.first_search)
         first = status(bug, result.get(FIRST, {}))
         now = status(bug, attempt)
         caught_first += first == "caught"
@@ -72,7 +76,7 @@ def table(bugs: list[Bug], results: dict[str, Result]) -> str:
     if unfinished:
         total += f" {unfinished} have no complete result yet."
     for form in FORMS:
-        attempts = [current(bug, results.get(bug.id, {}), CURRENT) for bug in bugs]
+        attempts = [current(bug, results.get(bug.id, {}), bug.first_search) for bug in bugs]
         commits = sorted({f"`{attempt[form].commit}`" for attempt in attempts if form in attempt})
         if commits:
             total += f"\nThe {form} forms were last run at {', '.join(commits)}."

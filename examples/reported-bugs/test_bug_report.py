@@ -59,6 +59,15 @@ def test_a_search_of_a_release_replaces_both_forms_and_only_a_default_one_is_the
     assert read_results(path) == {BUG.id: {"seed 1": caught, FIRST: missed, CURRENT: missed}}
 
 
+def test_the_first_attempt_of_a_held_out_bug_is_the_long_search(tmp_path: Path) -> None:
+    path = tmp_path / "results.json"
+    path.write_text("{}")
+    bug = replace(BUG, group="held-out", packages=["a"])
+    store(path, bug, CURRENT, attempt(buggy="undecided"))
+    store(path, bug, "seed 1", attempt(buggy="held"))
+    assert "| missed | missed |" in render([bug], read_results(path))
+
+
 def test_only_a_reachable_bug_counts_for_a_long_search() -> None:
     caught = attempt(buggy="violated", fixed="held")
     for trigger, total in ((caught, "**1 of 1**"), (attempt(buggy="held"), "**0 of 0**")):
