@@ -53,7 +53,7 @@ fn a_topic_without_tokens_gets_the_same_faults() {
 
 #[test]
 fn a_changelog_does_not_repeat_the_tests_of_the_producer_that_writes_the_output() {
-    const CHANGELOG: &str = "app-totals-changelog";
+    const CHANGELOG: &str = "totals-changelog";
     let essential_actions = |sequence: Option<i32>| {
         let baseline = baseline_of(|it, inputs| {
             it.sequence = sequence;
