@@ -51,7 +51,7 @@ def plan_default(bugs: list[Bug], forms: Sequence[str]) -> list[Run]:
         for bug in bugs:
             if not bug.packages:
                 run = Run(CURRENT, [], partial(Runner.test_form, bug=bug, form=form))
-            elif form == "buggy":
+            elif form == "buggy" and bug.first_search == CURRENT:
                 run = Run(CURRENT, [], partial(Runner.search, bug=bug, options=()))
             else:
                 continue
