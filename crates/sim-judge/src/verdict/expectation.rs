@@ -33,7 +33,7 @@ impl<'a> Expectation<'a> {
             None if let Some(outputs) = other_outcome(baseline, history, input) => {
                 return Expectation { outputs: Cow::Owned(outputs), normal: None, same_place };
             }
-            None => same_place,
+            None => accepted_copy(baseline, history, input).unwrap_or(same_place),
         };
         let normal = &baseline.history;
         let mut outputs = Cow::Borrowed(baseline.expected(base));
@@ -121,8 +121,11 @@ fn matching_copy(baseline: &Baseline, history: &History, input: usize) -> Option
         .clone()
         .all(|(destination, share)| copies_with(history, input, destination) >= *share.start());
     let base = input % baseline.count();
+    let is_accepted = history.inputs()[input].is_accepted();
     let copies = baseline.history.copies_of(base).filter(|copy| {
-        (is_complete || has_failure)
+        // The failure of another copy does not turn an accepted one into a refused one.
+        let has_response = !is_accepted || baseline.history.inputs()[*copy].is_accepted();
+        (is_complete || (has_failure && has_response))
             && shares.clone().all(|(destination, _)| {
                 let expected =
                     baseline.expected(*copy).get(destination).map(|outputs| outputs.count);
@@ -136,6 +139,16 @@ fn matching_copy(baseline: &Baseline, history: &History, input: usize) -> Option
             *copy == base,
         )
     })
+}
+
+/// Returns a copy that was accepted without faults, if an input was accepted only in this trial.
+fn accepted_copy(baseline: &Baseline, history: &History, input: usize) -> Option<usize> {
+    baseline.model.competition.shares(input).next()?;
+    let normal = &baseline.history;
+    let base = input % baseline.count();
+    let was_accepted = |copy: &usize| normal.inputs()[*copy].is_accepted();
+    let is_newly_accepted = history.inputs()[input].is_accepted() && !was_accepted(&base);
+    normal.copies_of(base).rfind(was_accepted).filter(|_| is_newly_accepted)
 }
 
 /// Returns the copy with the same alternatives, if the copies have only exchanged their outcomes.

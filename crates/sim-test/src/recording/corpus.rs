@@ -100,6 +100,21 @@ fn remove_output(baseline: &Baseline, trial: &mut Finished, choice: Index) -> bo
     true
 }
 
+#[test]
+fn an_accepted_copy_needs_its_output_although_another_was_refused() {
+    let case = CASES.iter().find(|case| case.name == "copies-refusal-in-response-fixed").unwrap();
+    let decisions = Destination::Table("decisions".into());
+    // Copy 18 was refused in this trial, and copy 20 in the runs without faults.
+    for input in [19, 20] {
+        let outcome = case.recording.judge(&|_, trial| {
+            if trial.id == 4 {
+                assert!(trial.history.inputs_mut()[input].rows.remove(&decisions).is_some());
+            }
+        });
+        assert_ne!(outcome.unwrap().verdict, Verdict::Held, "input {input}");
+    }
+}
+
 fn add_failed_check(trial: &mut Finished) {
     let inputs = trial.history.inputs().len();
     trial.history.observed.checks.push(Check {
