@@ -90,11 +90,12 @@ impl Changes {
 
     fn apply(&mut self, input: &mut Input, number: usize) {
         input.format = self.format;
-        if self.adds_empty_header {
-            input.add_header("empty", Some(Vec::new()));
-        }
         for index in (0..REPEATED_HEADERS).filter(|_| self.repeats_headers) {
             input.add_header(&format!("header-{}", index / 2), Some(vec![b'x'; 1 << (index / 3)]));
+        }
+        // As the last header, it also ends its batch.
+        if self.adds_empty_header {
+            input.add_header("empty", Some(Vec::new()));
         }
         if self.aborts.pop_front() == Some(true) {
             input.kind = RecordKind::Aborted;
