@@ -71,7 +71,8 @@ pub struct Workload {
     /// Whether a delay has ended its last step, and not a wait.
     was_delayed: bool,
     spent_budgets: i64,
-    /// The budgets since it last sent or waited. A thread that has never sent may be starting.
+    /// The budgets in a stall since it last sent or waited. Until its first send, it may be
+    /// starting.
     silent_budgets: Option<i64>,
     long_delays: u32,
 }
@@ -145,9 +146,11 @@ impl Workload {
             return self.long_delay();
         }
         self.spent_budgets += 1;
-        self.silent_budgets = self.silent_budgets.map(|count| count + 1);
+        let is_stalled = activity == Activity::Stalled;
+        self.silent_budgets =
+            self.silent_budgets.map(|count| if is_stalled { count + 1 } else { 0 });
         let spins = self.silent_budgets.unwrap_or(0) - SPINNING_BUDGETS;
-        if activity == Activity::Stalled && spins > 0 {
+        if spins > 0 {
             let time = MAX_SPIN_DELAY.min(POLLING_DELAY + spins * SPIN_DELAY_INCREMENT);
             return Some(Delay { time, precision: Precision::MayBeLate });
         }

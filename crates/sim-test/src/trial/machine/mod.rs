@@ -209,10 +209,13 @@ impl<'a> Trial<'a> {
 
     /// Returns whether no computation explains that the application makes no progress.
     pub fn is_stalled(&self) -> bool {
-        let timing = self.app.baseline.map(|baseline| baseline.timing);
+        let app = &self.app;
+        // The time for a backlog begins when the faults are over.
+        let has_backlog = app.may_be_working() && !app.supervisor.is_fault_active;
+        let timing = app.baseline.map(|baseline| baseline.timing).filter(|_| !has_backlog);
         timing.is_some_and(|timing| {
             let usual = timing.per_input + timing.gap + timing.startup;
-            self.app.clock.stalled() > (usual * STALL_FACTOR).max(MIN_STALL)
+            app.clock.stalled() > (usual * STALL_FACTOR).max(MIN_STALL)
         })
     }
 
