@@ -70,13 +70,14 @@ impl Planner<'_> {
         ranked
     }
 
-    /// Returns whether a case tests a producer's settings at a changelog or a repartition topic,
-    /// although the same producer writes an output. The same case at that output tests them too.
+    /// Returns whether a case tests how a producer treats a leader of a changelog or a repartition
+    /// topic, although the same case tests that producer at an output. That does not hold for
+    /// errors, which each send may handle differently.
     pub(super) fn repeats_output(&self, case: &Case) -> bool {
         let Fault { action, process, request, topic: Some(topic), .. } = &case.faults[0] else {
             return false;
         };
-        if !matches!(action, BrokerCrash | SlowBroker | RepeatedError | LongOutage)
+        if !matches!(action, BrokerCrash | SlowBroker)
             || *request != Api::Produce
             || !Rule::StateTopic.matches(topic)
         {

@@ -64,9 +64,9 @@ fn a_changelog_does_not_repeat_the_tests_of_the_producer_that_writes_the_output(
         Vec::from_iter(faults.into_iter().map(|fault| fault.action))
     };
     let of_same_producer = essential_actions(Some(0));
-    assert!(of_same_producer.contains(&ServerError));
-    assert!(!of_same_producer.contains(&RepeatedError));
-    assert!(essential_actions(None).contains(&RepeatedError));
+    assert!(of_same_producer.contains(&RepeatedError));
+    assert!(!of_same_producer.contains(&SlowBroker));
+    assert!(essential_actions(None).contains(&SlowBroker));
 }
 
 #[test]
