@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{CorrelationId, Endpoint, NodeId};
+use seedlog::message::metadata::{PartitionInfo, TopicInfo};
 use seedlog::message::{Request, Response, error_response};
 use seedlog::metadata::Image;
 use seedlog::time::{Duration, Instant};
@@ -215,8 +216,30 @@ fn merge(mut rejected: Response, real: &Response) -> Response {
     if let (Response::Metadata(rejected), Response::Metadata(real)) = (&mut rejected, real) {
         let topics = std::mem::replace(rejected, real.clone()).topics;
         rejected.topics = topics;
+        for topic in &mut rejected.topics {
+            let mut existing = real.topics.iter().filter(|real| real.error.is_ok());
+            let found = match &topic.name {
+                Some(_) => existing.find(|real| real.name == topic.name),
+                None => existing.find(|real| real.id == topic.id),
+            };
+            if let Some(real) = found {
+                move_error_to_partitions(topic, real.clone());
+            }
+        }
     }
     rejected
+}
+
+/// Kafka gives LEADER_NOT_AVAILABLE to a whole topic only while it creates that topic. Afterward,
+/// the error is in the partitions, so that the leader of a group can still assign them.
+pub fn move_error_to_partitions(rejected: &mut TopicInfo, real: TopicInfo) {
+    let error = rejected.error;
+    if error == ErrorCode::LeaderNotAvailable {
+        let partitions = real.partitions.into_iter();
+        let partitions =
+            partitions.map(|partition| PartitionInfo { error, leader: NodeId::NONE, ..partition });
+        *rejected = TopicInfo { partitions: partitions.collect(), ..real };
+    }
 }
 
 /// Returns the addresses of brokers in a response.

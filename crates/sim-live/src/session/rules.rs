@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use seedlog::error::ErrorCode;
+use seedlog::ids::TopicRef;
 use seedlog::message::Response;
-use seedlog::message::metadata::{BrokerInfo, MetadataResponse};
+use seedlog::message::metadata::{BrokerInfo, MetadataResponse, PartitionInfo, TopicInfo};
+use seedlog::metadata::Image;
 use seedlog::time::Duration;
 
 use super::connection::{Connection, Exchange};
-use super::exchange::{CLOSE_DELAY, Gate, Reply};
+use super::exchange::{CLOSE_DELAY, Gate, Reply, move_error_to_partitions};
 use super::procedure::Trigger;
 use super::{Output, Session, Stage};
 use crate::rule::{Rule, RuleEffect};
@@ -117,9 +119,15 @@ impl Session {
         gate
     }
 
-    /// Adds the brokers to a Metadata response whose topics have an error.
+    /// Adds the brokers and the partitions to a Metadata response whose topics have an error.
     fn fill_metadata(&self, metadata: &mut MetadataResponse) {
-        let brokers = checkers(&self.run).image().brokers.iter();
+        let image = checkers(&self.run).image();
+        for topic in &mut metadata.topics {
+            if let Some(real) = describe_topic(image, topic) {
+                move_error_to_partitions(topic, real);
+            }
+        }
+        let brokers = image.brokers.iter();
         metadata.brokers.extend(brokers.map(|(node, broker)| BrokerInfo {
             node: *node,
             endpoint: broker.found_by(None).clone(),
@@ -167,4 +175,27 @@ impl Session {
         }
         count
     }
+}
+
+/// Returns the partitions of a rejected topic, if it exists.
+fn describe_topic(image: &Image, rejected: &TopicInfo) -> Option<TopicInfo> {
+    let id =
+        image.resolve(&rejected.name.clone().map_or(TopicRef::Id(rejected.id), TopicRef::Name))?;
+    let topic = image.topics.get(&id)?;
+    let partitions = (0..).zip(&topic.partitions).map(|(index, partition)| PartitionInfo {
+        error: ErrorCode::None,
+        partition: index,
+        leader: partition.leader,
+        leader_epoch: partition.leader_epoch,
+        replicas: Arc::clone(&partition.replicas),
+        isr: Arc::clone(&partition.isr),
+        offline: partition
+            .replicas
+            .iter()
+            .copied()
+            .filter(|node| !image.is_active(*node))
+            .collect(),
+    });
+    let name = Some(topic.name.clone());
+    Some(TopicInfo { error: ErrorCode::None, name, id, partitions: partitions.collect() })
 }

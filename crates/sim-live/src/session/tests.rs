@@ -1,7 +1,8 @@
 //! Drives a session as a client would, in simulated time.
 
 use seedlog::error::ErrorCode;
-use seedlog::ids::TopicRef;
+use seedlog::ids::{NodeId, TopicRef};
+use seedlog::message::metadata::MetadataRequest;
 use seedlog::message::produce::{Acks, ProducePartition, ProduceRequest};
 use seedlog::message::transaction::TransactionVersion;
 use seedlog::message::{Records, Request, Response};
@@ -15,8 +16,8 @@ use super::*;
 const NOW: Timestamp = Timestamp(1_900_000_000_000);
 /// The newest version of Produce that names its topics.
 const VERSION: i16 = 12;
-/// An ApiVersions response that offers Produce up to that version.
-const VERSIONS: &[u8] = &[0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 12];
+/// An ApiVersions response that offers Produce and Metadata up to that version.
+const VERSIONS: &[u8] = &[0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 12, 0, 3, 0, 0, 0, 12];
 
 struct Client {
     session: Session,
@@ -66,14 +67,17 @@ impl Client {
             let topic = TopicRef::Name("orders".into());
             ProducePartition { topic, partition, records: Records::Inline(vec![batch.build()]) }
         });
-        let request = Request::Produce(ProduceRequest {
+        self.send_request(Request::Produce(ProduceRequest {
             transactional_id: None,
             version: TransactionVersion::V2,
             acks,
             timeout: Duration::from_secs(30),
             partitions: partitions.collect(),
             client_id: None,
-        });
+        }));
+    }
+
+    fn send_request(&mut self, request: Request) {
         let versions = wire::decode_versions_response(Bytes::from_static(VERSIONS), false);
         let versions = versions.expect("it decodes");
         let (frame, _) = wire::encode_request(&versions, 7, "app", &request).expect("it encodes");
@@ -166,6 +170,29 @@ fn an_error_rejects_only_the_matching_partition() {
     assert_eq!(client.write(&["a", "b"]), [rejected]);
     assert_eq!(client.write(&["c", "b"]), [WriteResult::Results(vec![Ok(1), Ok(0)])]);
     assert_eq!((client.total("acknowledged"), client.total("duplicated")), (3.into(), 0.into()));
+}
+
+#[test]
+fn a_topic_without_leaders_still_lists_its_partitions() {
+    let mut client = Client::new(&[]);
+    client.command("on Metadata error LEADER_NOT_AVAILABLE");
+    let topics = Some(vec![TopicRef::Name("orders".into()), TopicRef::Name("new".into())]);
+    let request = Request::Metadata(MetadataRequest { topics, allow_auto_topic_creation: true });
+    client.send_request(request.clone());
+    client.session.advance(client.now + Duration::from_secs(1), &mut |_| {});
+    let reply = client.session.take_outputs().into_iter().find_map(|output| {
+        let Output::Reply { bytes, .. } = output else { return None };
+        wire::decode_response(&request, VERSION, bytes.slice(4..)).ok()
+    });
+    let Some(Response::Metadata(metadata)) = reply else { panic!("{reply:?}") };
+    let [orders, new] = &metadata.topics[..] else { panic!("{metadata:?}") };
+    assert_eq!(orders.error, ErrorCode::None);
+    assert_eq!(orders.partitions.len(), 2);
+    for partition in &orders.partitions {
+        assert_eq!(partition.error, ErrorCode::LeaderNotAvailable);
+        assert_eq!(partition.leader, NodeId::NONE);
+    }
+    assert_eq!(new.error, ErrorCode::LeaderNotAvailable);
 }
 
 #[test]

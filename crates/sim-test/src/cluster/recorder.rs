@@ -9,6 +9,7 @@ use seedlog::error::ErrorCode;
 use seedlog::ids::{CorrelationId, ProducerId, TopicName};
 use seedlog::message::commit::{CommittedPartition, Committer};
 use seedlog::message::fetch::{FetchRequest, FetchResponse, Isolation};
+use seedlog::message::metadata::TopicInfo;
 use seedlog::message::offsets::OffsetSpec;
 use seedlog::message::produce::{ProduceRequest, ProducedPartition};
 use seedlog::message::{Api, Request, Response};
@@ -406,7 +407,7 @@ impl<'a> Recorder<'a> {
             errors.extend(offsets.partitions.iter().map(|partition| partition.error));
         }
         if let Response::Metadata(metadata) = response {
-            errors.extend(metadata.topics.iter().map(|topic| topic.error));
+            errors.extend(metadata.topics.iter().map(topic_error));
             let topics = metadata.topics.iter();
             let absent = topics.filter(|topic| topic.error == ErrorCode::UnknownTopicOrPartition);
             history.observed.absent_topics.extend(absent.filter_map(|topic| topic.name.clone()));
@@ -573,4 +574,11 @@ impl LastCommits {
             history.observed.commits.push(commit);
         }
     }
+}
+
+/// Returns the error of a topic, or the one that all its partitions have.
+fn topic_error(topic: &TopicInfo) -> ErrorCode {
+    let mut errors = topic.partitions.iter().map(|partition| partition.error);
+    let shared = errors.next().filter(|first| errors.all(|error| error == *first));
+    shared.unwrap_or(topic.error)
 }
