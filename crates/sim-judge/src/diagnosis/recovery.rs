@@ -8,7 +8,7 @@ use crate::verdict::Violation;
 
 pub fn diagnose_recovery(trial: &Finished, recovery: &RecoveryTime) -> Diagnosis {
     let time = describe_duration(recovery.time);
-    let summary = format!("the application needed {time} to catch up after the faults had ended");
+    let summary = format!("the application needed {time} to catch up");
     let timeline = outline(&trial.history, trial.time_of(recovery.round));
     let advice = if recovery.time > recovery.explained {
         "look in its log for a long backoff, poll timeout or blocking call"

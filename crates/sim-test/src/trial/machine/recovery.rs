@@ -5,7 +5,7 @@ use std::time::Duration;
 use seedlog::time::Instant;
 
 use crate::baseline::Baseline;
-use crate::history::{History, Submission};
+use crate::history::{Destination, History, Submission};
 
 /// Returns the time from the end of the faults until the application has handled the inputs from
 /// `first` up to the first burst after that end.
@@ -30,12 +30,17 @@ pub fn recovery_time(
     due.filter_map(handled).max().map(|at| at.since(since).saturating_sub(history.steps.wait))
 }
 
-/// Returns when an input had its first write. If that is not seen when it happens, or waits for
-/// later inputs, returns when the application last received the input.
+/// Returns when an input had a write in each of its destinations. If writes are not seen when they
+/// happen, or wait for later inputs, returns when the application last received the input.
 fn handled_at(baseline: &Baseline, history: &History, input: usize) -> Option<Instant> {
     let trace = &history.inputs()[input];
-    let calls = history.calls_of(input).filter(|call| call.has_effect()).map(|call| call.at);
-    let written = trace.outputs().map(|record| record.at).chain(calls).min();
+    let calls = || history.calls_of(input).filter(|call| call.has_effect());
+    let first_write_to = |destination: &Destination| match destination.topic() {
+        Some(topic) => trace.outputs_in(topic).map(|record| record.at).min(),
+        None => calls().filter(|call| destination.is_written_by(call)).map(|call| call.at).min(),
+    };
+    let first = trace.outputs().map(|record| record.at).chain(calls().map(|call| call.at)).min();
+    let written = baseline.expected(input).keys().filter_map(first_write_to).chain(first).max();
     let received = match trace.submission {
         Some(Submission::Accepted { at, .. }) => Some(at),
         Some(Submission::Pending | Submission::Failed(_) | Submission::Invalid { .. }) | None => {
@@ -48,7 +53,7 @@ fn handled_at(baseline: &Baseline, history: &History, input: usize) -> Option<In
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{Builder, copier};
+    use crate::fixtures::{Builder, COUNT, Sent, copier, destinations, normal_run};
 
     #[test]
     fn the_time_to_find_an_added_partition_counts() {
@@ -59,5 +64,21 @@ mod tests {
         let ended = app.wait(300_000).history.active;
         let time = recovery_time(&copier(), &app.handle(0..4).history, 0, ended);
         assert_eq!(time.unwrap().as_secs(), 300);
+    }
+
+    #[test]
+    fn the_last_stage_of_a_pipeline_counts() {
+        let run = normal_run(|app, inputs| {
+            app.handle(inputs.clone()).send_to("receipts", inputs, Sent::Written);
+        });
+        let mut destinations = destinations();
+        destinations.insert(Destination::Topic("receipts".into()));
+        let baseline = Baseline::new([&run, &run], COUNT, destinations).unwrap();
+
+        let mut app = Builder::new();
+        let ended = app.inputs(4).history.active;
+        app.handle(0..4).wait(200_000).send_to("receipts", 0..4, Sent::Written);
+        let time = recovery_time(&baseline, &app.history, 0, ended);
+        assert_eq!(time.unwrap().as_secs(), 200);
     }
 }
