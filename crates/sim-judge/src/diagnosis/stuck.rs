@@ -155,11 +155,7 @@ impl<'a> Evidence<'a> {
             token(input),
             self.waiting_place(hang, input),
             describe_duration(hang.at.since(hang.since)),
-            if is_delivered {
-                "; it got its output when the test restarted the application"
-            } else {
-                ""
-            },
+            if is_delivered { self.describe_late_output(hang) } else { "" },
         );
         facts.push(Fact::about(
             hang.at,
@@ -168,6 +164,21 @@ impl<'a> Evidence<'a> {
             true,
         ));
         facts
+    }
+
+    /// Says what ended a hang, after which an input got its output.
+    fn describe_late_output(&self, hang: &Hang) -> &'static str {
+        let mut later = self.history.events.iter().filter(|event| event.at >= hang.at);
+        let text = later.find_map(|event| match event.kind {
+            EventKind::Unresponsive(_) | EventKind::Restarted => {
+                Some("; it got its output when the test restarted the application")
+            }
+            EventKind::Exited(_) => {
+                Some("; it got its output after the application had exited by itself")
+            }
+            _ => None,
+        });
+        text.unwrap_or("; it got its output later")
     }
 
     fn waiting_place(&self, hang: &Hang, input: usize) -> String {

@@ -96,6 +96,13 @@ fn a_hang_names_the_partition_and_the_last_request() {
 }
 
 #[test]
+fn a_hang_that_ends_with_an_exit_says_so() {
+    let outcome = simulated().replace(&[Join, Poll(1), Sleep(700_000), Exit(1)]);
+    let lines = lines(outcome.violation(Kind::Stuck));
+    assert!(lines.last().unwrap().ends_with("had exited by itself"), "{lines:#?}");
+}
+
+#[test]
 fn a_hang_before_the_first_input_gets_inputs() {
     let model = Model { restart: &[FailToJoin, FOREVER], ..CORRECT };
     let error =
