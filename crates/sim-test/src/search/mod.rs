@@ -33,6 +33,7 @@ mod shrink;
 mod topic_names;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
@@ -548,6 +549,11 @@ impl Search<'_> {
             self.dump_threads(baseline, finding)?;
             self.find_container_cause(baseline, finding)?;
         }
+        // Hangs after different errors look like different bugs until their threads are dumped.
+        let mut blocked = BTreeSet::new();
+        results.findings.retain(|finding| {
+            finding.threads.blocked.clone().is_none_or(|place| blocked.insert(place))
+        });
         Ok(())
     }
 }
