@@ -69,7 +69,8 @@ impl Drain {
             debug!(?idle, written, problems = judgment.problems.len(), "every input is decided");
             app.settled = written;
             watchdog.review_hang(app);
-            return Some(judgment.clone());
+            watchdog.postpone(app);
+            return Some(watchdog.unfinished.judgment.clone());
         }
         if idle >= app.limits.short
             && needs_restart(&app.history, &watchdog.unfinished)

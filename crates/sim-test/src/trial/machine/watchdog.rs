@@ -157,6 +157,12 @@ impl<'a> Watchdog<'a> {
         }
     }
 
+    /// Gives the round time to end after every input is decided. The application may have been idle
+    /// for long by then, and that is no stall.
+    pub fn postpone(&mut self, app: &App<'_>) {
+        self.next_poll = app.now() + app.limits.stall;
+    }
+
     /// Records the hang of an application that has exited or continued at the end of the long wait.
     /// Both happen when the brokers close its idle connections.
     pub fn notice_late_recovery(&mut self, app: &mut App<'_>) {

@@ -82,6 +82,19 @@ fn a_loss_in_a_backlog_is_suspected_before_the_time_for_its_work_is_over() {
 }
 
 #[test]
+fn an_allowed_loss_in_a_backlog_is_no_stall() {
+    let cycle = &[Poll(10), Commit, Work(4_000), Produce];
+    let kill = Fault::new(Kill, "app", After, Api::OffsetCommit);
+    let mut fixture = simulated();
+    fixture.test.claims.retain(|claim| claim.kind != Kind::Lost);
+    // With a bound, the trial ends after one round, and waits for its inputs a second time.
+    fixture.test.claims.push(Claim { kind: Kind::Duplicated, max: 5 });
+    let outcome = fixture.run(Model { cycle, ..CORRECT }, &[&[backlog(100), kill]]);
+    assert!(outcome.lost > 0);
+    assert!(outcome.trial.rounds.iter().all(|round| !round.was_restarted));
+}
+
+#[test]
 fn steady_input_is_dense_when_a_timer_of_one_minute_fires() {
     let outcome = simulated().run(CORRECT, &[&[steady(130)]]);
     let history = &outcome.trial.history;
