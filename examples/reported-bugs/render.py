@@ -19,8 +19,9 @@ GROUPS = {
     "fixed form replays its failure on the release with the fix.",
     "released": "These were [selected by symptom](../examples/reported-bugs/SELECTION.md), and run "
     "on the real releases.\n"
-    "The buggy form is a default search on the affected release, with `--keep-going` if it stops "
-    "at another bug. The fixed form replays its failure on the release with the fix.",
+    "The buggy form is a search on the affected release with the default budget, and with "
+    "`--keep-going` if it stops at another bug. The fixed form replays its failure on the release "
+    "with the fix.",
     "studied": "These run on the real releases in the same way. They were read when the chains of "
     "faults were designed, so they do not estimate what else is found.",
     "independent": "These re-creations were also selected by symptom, and were not used to design "
@@ -73,7 +74,9 @@ def table(bugs: list[Bug], results: dict[str, Result]) -> str:
         cells += [describe(attempt.get(form)) for form in FORMS]
         rows.append(f"| {' | '.join(cells)} |")
     total = f"Caught: **{caught_first} of {len(bugs)}** at the first attempt, and {caught_now} now."
-    if unfinished:
+    if unfinished == len(bugs):
+        total = "These have not been run with the default budget."
+    elif unfinished:
         total += f" {unfinished} have no complete result yet."
     for form in FORMS:
         attempts = [current(bug, results.get(bug.id, {}), bug.first_search) for bug in bugs]
@@ -95,6 +98,8 @@ def long_searches(bugs: list[Bug], results: dict[str, Result]) -> str:
             continue
         reachable += 1
         cells = [f"[{bug.id}](#{bug.id})"]
+        if "--faults" in bug.command_for("buggy").split():
+            cells[0] += ", with `--faults`"
         for name in names:
             attempt = current(bug, result, name)
             text = status(bug, attempt)
@@ -105,6 +110,11 @@ def long_searches(bugs: list[Bug], results: dict[str, Result]) -> str:
         rows.append(f"| {' | '.join(cells)} |")
     totals = [f"**{count} of {reachable}**" for count in caught.values()]
     rows.append(f"| {' | '.join(['Caught', *totals])} |")
+    rows.append("")
+    for name in names:
+        attempts = [current(bug, results.get(bug.id, {}), name) for bug in bugs]
+        commits = {f"`{attempt['buggy'].commit}`" for attempt in attempts if "buggy" in attempt}
+        rows.append(f"- The column *{name}* was run at {', '.join(sorted(commits))}.")
     return "\n".join(rows)
 
 
