@@ -168,17 +168,14 @@ impl<'a> Evidence<'a> {
 
     /// Says what ended a hang, after which an input got its output.
     fn describe_late_output(&self, hang: &Hang) -> &'static str {
-        let mut later = self.history.events.iter().filter(|event| event.at >= hang.at);
-        let text = later.find_map(|event| match event.kind {
-            EventKind::Unresponsive(_) | EventKind::Restarted => {
-                Some("; it got its output when the test restarted the application")
+        for event in self.history.events.iter().filter(|event| event.at >= hang.at) {
+            if matches!(event.kind, EventKind::Unresponsive(_) | EventKind::Restarted) {
+                return "; it got its output when the test restarted the application";
+            } else if matches!(event.kind, EventKind::Exited(_)) {
+                return "; it got its output after the application had exited by itself";
             }
-            EventKind::Exited(_) => {
-                Some("; it got its output after the application had exited by itself")
-            }
-            _ => None,
-        });
-        text.unwrap_or("; it got its output later")
+        }
+        "; it got its output later"
     }
 
     fn waiting_place(&self, hang: &Hang, input: usize) -> String {
