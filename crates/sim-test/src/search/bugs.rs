@@ -22,6 +22,8 @@ pub struct Identity {
     call: Option<String>,
     /// The last error before a hang.
     error: Option<EventKind>,
+    /// Where a thread is blocked during a hang. Only a confirmed failure has a thread dump.
+    blocked: Option<Place>,
     /// The main fault, if the cause is unknown.
     action: Option<Action>,
 }
@@ -44,6 +46,7 @@ impl Identity {
             place: input.and_then(|input| log.place_for(input)),
             call: input.and_then(|input| failed_call(trial, &log, input, cause, faults)),
             error,
+            blocked: None,
             action: main_fault(faults).filter(|_| cause == Cause::Unknown).map(|it| it.action),
         }
     }
@@ -58,9 +61,13 @@ impl Identity {
             (Some(one), Some(another)) if one != another => false,
             _ => self.call.is_none() || other.call.is_none() || self.call == other.call,
         };
+        let has_same_hang = match (&self.blocked, &other.blocked) {
+            (Some(one), Some(another)) => one == another,
+            _ => self.error == other.error,
+        };
         self.violation == other.violation
             && self.cause == other.cause
-            && self.error == other.error
+            && has_same_hang
             && self.action == other.action
             && has_same_origin
     }
@@ -95,7 +102,10 @@ impl Bugs {
 
     /// Adds a finding, unless a confirmed one has its bug. Returns whether it is new.
     pub fn add_finding(&mut self, findings: &mut Vec<Finding>, finding: Finding) -> bool {
-        let identity = Identity::of(&finding.diagnosis, &finding.trial, &finding.faults);
+        let identity = Identity {
+            blocked: finding.threads.blocked.clone(),
+            ..Identity::of(&finding.diagnosis, &finding.trial, &finding.faults)
+        };
         match self.found.iter().position(|known| known.is_same_bug(&identity)) {
             Some(index) if findings[index].reruns.reproduced > 0 => return false,
             Some(index) => {
@@ -108,5 +118,35 @@ impl Bugs {
             }
         }
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use seedlog::error::ErrorCode;
+    use seedlog::message::Api;
+
+    use super::*;
+    use crate::claim::Kind;
+
+    fn hang(error: ErrorCode, line: Option<u32>) -> Identity {
+        Identity {
+            violation: Violation::Claim(Kind::Stuck),
+            cause: Cause::Hang,
+            place: None,
+            call: None,
+            error: Some(EventKind::Error(Api::OffsetCommit, error)),
+            blocked: line.map(|line| Place { file: "billing.py".into(), line }),
+            action: None,
+        }
+    }
+
+    #[test]
+    fn a_blocked_line_tells_hangs_apart_better_than_an_error() {
+        let known = hang(ErrorCode::UnknownMemberId, Some(13));
+        assert!(known.is_same_bug(&hang(ErrorCode::RebalanceInProgress, Some(13))));
+        assert!(!known.is_same_bug(&hang(ErrorCode::UnknownMemberId, Some(40))));
+        assert!(known.is_same_bug(&hang(ErrorCode::UnknownMemberId, None)));
+        assert!(!known.is_same_bug(&hang(ErrorCode::RebalanceInProgress, None)));
     }
 }

@@ -483,10 +483,11 @@ impl Search<'_> {
                 suspect.diagnosis.summary
             ));
             let id = suspect.id();
-            let Some(finding) = self.examine(exploration, suspect, dismissed)? else {
+            let Some(mut finding) = self.examine(exploration, suspect, dismissed)? else {
                 dismissed.cases.push(id);
                 continue;
             };
+            self.dump_threads(exploration.baseline, &mut finding)?;
             let is_confirmed = finding.reruns.reproduced > 0;
             let faults = describe_all(&finding.faults);
             let summary = format!("{}, after {faults}", finding.diagnosis.summary);

@@ -33,7 +33,6 @@ mod shrink;
 mod topic_names;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
@@ -546,14 +545,8 @@ impl Search<'_> {
         }
         for finding in &mut results.findings {
             self.compare_with_real_clock(baseline, finding)?;
-            self.dump_threads(baseline, finding)?;
             self.find_container_cause(baseline, finding)?;
         }
-        // Hangs after different errors look like different bugs until their threads are dumped.
-        let mut blocked = BTreeSet::new();
-        results.findings.retain(|finding| {
-            finding.threads.blocked.clone().is_none_or(|place| blocked.insert(place))
-        });
         Ok(())
     }
 }

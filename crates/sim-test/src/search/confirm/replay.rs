@@ -83,9 +83,10 @@ impl Search<'_> {
             all.splice(..0, self.run_other_seeds(baseline, faults)?);
         }
         for series in &all {
-            if let Some(finding) =
+            if let Some(mut finding) =
                 self.finding_in(baseline, series, has_failed && is_recorded_trial)?
             {
+                self.dump_threads(baseline, &mut finding)?;
                 results.findings.push(finding);
                 break;
             }
