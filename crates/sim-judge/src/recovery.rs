@@ -41,7 +41,12 @@ fn time_until_expiry(history: &History, event: &Event) -> Duration {
 fn time_after_fault(history: &History, event: &Event, fault: &Fault) -> Duration {
     // A member that misses its assignment stays in the group until its session ends.
     let is_in_rebalance = fault.request == Api::JoinGroup || fault.request == Api::SyncGroup;
-    if fault.action.kills() || fault.action.is_pause() || is_in_rebalance {
+    // No heartbeat passes a delayed message on the connection to the coordinator.
+    let session = history.clients.get(&event.instance).and_then(|client| client.session_timeout);
+    let ends_session = fault.action == Action::Hold
+        && (fault.request == Api::Heartbeat || fault.request == Api::OffsetCommit)
+        && fault.latency() >= session.unwrap_or(DEFAULT_SESSION_TIMEOUT);
+    if fault.action.kills() || fault.action.is_pause() || is_in_rebalance || ends_session {
         time_until_expiry(history, event)
     } else if fault.action == Action::Terminate {
         fault.grace().unwrap_or(DEPLOY_GRACE)
@@ -91,5 +96,27 @@ impl RecoveryTime {
     pub fn describe_explained(&self) -> String {
         let time = describe_duration(self.explained);
         format!("its timeouts, restarts and work explain up to {time}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fault::When;
+    use crate::fixtures::Builder;
+
+    fn time_after_delay(request: Api, millis: u64) -> Duration {
+        let mut app = Builder::new();
+        app.client().session_timeout = Some(Duration::from_secs(30));
+        let hold = Fault::new(Action::Hold, "app", When::After, request);
+        let fault = Fault { millis: Some(millis), ..hold };
+        time_after_fault(&app.history, &app.history.events[0], &fault)
+    }
+
+    #[test]
+    fn a_delay_that_ends_a_session_explains_its_timeout() {
+        assert_eq!(time_after_delay(Api::Heartbeat, 35_000), Duration::from_secs(30));
+        assert_eq!(time_after_delay(Api::Heartbeat, 5_000), Duration::ZERO);
+        assert_eq!(time_after_delay(Api::Produce, 35_000), Duration::ZERO);
     }
 }
