@@ -30,9 +30,10 @@ GROUPS = {
 }
 LONG_SEARCHES = """\
 A bug of a real release is *reachable* if its [trigger](../examples/reported-bugs/triggers) fails on
-the affected release, and holds on the fixed one. Each search has the command line given below, one
-job and ten minutes of wall time. One that stops at another bug is repeated with `--keep-going`. The
-time is that until the last search first saw the bug.
+the affected release, and holds on the fixed one. Each search has the command line given below. One
+with a seed has one job and ten minutes of wall time. One that stops at another bug is repeated with
+`--keep-going`. The time is that until the last search first saw the bug. Two searches ran at a
+time, on two cores.
 """
 
 
@@ -88,15 +89,16 @@ def table(bugs: list[Bug], results: dict[str, Result]) -> str:
 
 def long_searches(bugs: list[Bug], results: dict[str, Result]) -> str:
     all_names = {name for result in results.values() for name in result}
-    names = sorted(all_names - {FIRST, CURRENT, TRIGGER})
+    names = [*sorted(all_names - {FIRST, CURRENT, TRIGGER}), CURRENT]
+    titles = ["default budget" if name == CURRENT else name for name in names]
     caught = dict.fromkeys(names, 0)
-    reachable = 0
-    rows = [f"| {' | '.join(['Report', *names])} |", "|---" * (len(names) + 1) + "|"]
+    reachable = []
+    rows = [f"| {' | '.join(['Report', *titles])} |", "|---" * (len(names) + 1) + "|"]
     for bug in bugs:
         result = results.get(bug.id, {})
         if status(bug, current(bug, result, TRIGGER)) != "caught":
             continue
-        reachable += 1
+        reachable.append(bug)
         cells = [f"[{bug.id}](#{bug.id})"]
         if "--faults" in bug.command_for("buggy").split():
             cells[0] += ", with `--faults`"
@@ -108,13 +110,13 @@ def long_searches(bugs: list[Bug], results: dict[str, Result]) -> str:
                 text += f" ({attempt['buggy'].seconds:.0f} s)"
             cells.append(text)
         rows.append(f"| {' | '.join(cells)} |")
-    totals = [f"**{count} of {reachable}**" for count in caught.values()]
+    totals = [f"**{count} of {len(reachable)}**" for count in caught.values()]
     rows.append(f"| {' | '.join(['Caught', *totals])} |")
     rows.append("")
-    for name in names:
-        attempts = [current(bug, results.get(bug.id, {}), name) for bug in bugs]
+    for name, title in zip(names, titles, strict=True):
+        attempts = [current(bug, results[bug.id], name) for bug in reachable]
         commits = {f"`{attempt['buggy'].commit}`" for attempt in attempts if "buggy" in attempt}
-        rows.append(f"- The column *{name}* was run at {', '.join(sorted(commits))}.")
+        rows.append(f"- The column *{title}* was run at {', '.join(sorted(commits))}.")
     return "\n".join(rows)
 
 
