@@ -55,6 +55,11 @@ def describe(outcome: Outcome | None) -> str:
     return f"{text} ({outcome.seconds:.0f} s)"
 
 
+def list_commits(attempts: list[Attempt], form: str) -> str:
+    commits = {f"`{attempt[form].commit}`" for attempt in attempts if form in attempt}
+    return ", ".join(sorted(commits))
+
+
 def table(bugs: list[Bug], results: dict[str, Result]) -> str:
     rows = [
         "| Report | Year | In | Symptom | First attempt | Now | Buggy form | Fixed form |",
@@ -75,15 +80,12 @@ def table(bugs: list[Bug], results: dict[str, Result]) -> str:
         cells += [describe(attempt.get(form)) for form in FORMS]
         rows.append(f"| {' | '.join(cells)} |")
     total = f"Caught: **{caught_first} of {len(bugs)}** at the first attempt, and {caught_now} now."
-    if unfinished == len(bugs):
-        total = "These have not been run with the default budget."
-    elif unfinished:
+    if unfinished:
         total += f" {unfinished} have no complete result yet."
     for form in FORMS:
         attempts = [current(bug, results.get(bug.id, {}), bug.first_search) for bug in bugs]
-        commits = sorted({f"`{attempt[form].commit}`" for attempt in attempts if form in attempt})
-        if commits:
-            total += f"\nThe {form} forms were last run at {', '.join(commits)}."
+        if commits := list_commits(attempts, form):
+            total += f"\nThe {form} forms were last run at {commits}."
     return "\n".join([total, "", *rows])
 
 
@@ -115,8 +117,7 @@ def long_searches(bugs: list[Bug], results: dict[str, Result]) -> str:
     rows.append("")
     for name, title in zip(names, titles, strict=True):
         attempts = [current(bug, results[bug.id], name) for bug in reachable]
-        commits = {f"`{attempt['buggy'].commit}`" for attempt in attempts if "buggy" in attempt}
-        rows.append(f"- The column *{title}* was run at {', '.join(sorted(commits))}.")
+        rows.append(f"- The column *{title}* was run at {list_commits(attempts, 'buggy')}.")
     return "\n".join(rows)
 
 
