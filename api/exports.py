@@ -12,6 +12,7 @@ UNSTABLE_CRATES = {
     "seedlog_catalog",
     "seedlog_ptrace",
     "seedlog_scheduler",
+    "seedlog_sim_commands",
     "seedlog_sim_judge",
 }
 

@@ -455,7 +455,8 @@ fn the_dist_profile_optimizes_every_crate_fully() {
 fn may_be_exempt(name: &str) -> bool {
     let prefixes = [
         "sim/src/command/",
-        "sim/src/analysis/",
+        "crates/cargo-sim/",
+        "crates/sim-commands/",
         "sim/src/bench/",
         "sim/examples/",
         "sim/src/simulation/",

@@ -22,8 +22,6 @@
 //! `cli` (on by default) adds the `sim` command and the modules `command` and `bench`. Set
 //! `default-features = false` to leave out the dependencies of the command line.
 
-#[cfg_attr(not(feature = "cli"), allow(unused, reason = "the command line uses all of it"))]
-mod analysis;
 #[cfg(feature = "cli")]
 pub mod bench;
 #[cfg(feature = "cli")]
@@ -31,6 +29,8 @@ pub mod command;
 mod simulation;
 
 use std::ops::Range;
+
+use seedlog_sim_commands::analysis;
 
 pub use seedlog_recording::replay;
 pub use seedlog_sim_check as check;

@@ -20,6 +20,7 @@ mod codecs;
 mod effect;
 mod encoding;
 mod file;
+mod origin;
 mod replay;
 #[cfg(test)]
 mod tests;
@@ -31,4 +32,5 @@ pub use effect::RecordedEffect;
 pub use effect::RecordedEffect as Did;
 pub use encoding::Unreadable;
 pub use file::{Entry, FORMAT, HEAD, Reader, Setup, Start, Step, Writer, end_of};
+pub use origin::Origin;
 pub use replay::{Replay, Replayed, is_recording, replay};

@@ -21,12 +21,13 @@ use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Write as _};
 use std::path::Path;
 
 use seedlog::time::{Instant, Timestamp};
+use seedlog_recording::Origin;
 use serde::{Deserialize, Serialize};
 
 use crate::session::{Input, Session};
 use crate::setup::Setup;
 
-const MAGIC: &str = "seedlog served cluster ";
+const MAGIC: &str = Origin::Serve.magic();
 const FORMAT: &str = "1";
 const CHECKPOINT: u8 = 5;
 const END: u8 = 6;
@@ -91,11 +92,7 @@ impl Recorder {
 /// Returns whether a file is a recording of a served cluster.
 #[must_use]
 pub fn is_recording(path: &Path) -> bool {
-    let mut start = [0; MAGIC.len()];
-    // Reading from a pipe would consume its content.
-    path.is_file()
-        && File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok()
-        && start == *MAGIC.as_bytes()
+    Origin::of(path) == Some(Origin::Serve)
 }
 
 /// The result of a replay.

@@ -1,69 +1,58 @@
 //! The `sim` command.
 
 mod bench;
-mod check;
-mod cli;
 mod control;
-mod crashes;
 mod describe;
-mod diff;
 mod doctor;
 mod error;
-mod execute;
-mod explain;
-mod fork;
-mod held;
-mod help;
 mod init;
 mod log;
-mod new;
-mod node;
-mod output;
-mod progress;
-mod replay;
-mod report;
+mod merge;
+mod page;
 mod serve;
-mod shrink;
-mod sweep;
 mod test;
 mod test_help;
-mod trace;
 
+use std::error::Error;
 use std::ffi::OsString;
+use std::path::Path;
 use std::process::ExitCode;
 
+use clap::CommandFactory as _;
 use clap::error::ErrorKind;
-use clap::{CommandFactory as _, FromArgMatches as _};
+use seedlog_recording::Origin;
+use seedlog_sim_commands::command::{self as simulator, cli, output, progress, sweep};
 use seedlog_sim_run::print;
 
-pub use execute::{
+pub use print::{USAGE, out as print_out, report as print_report};
+pub use seedlog_sim_commands::command::execute::{
     advance, around, caught, execute, finish, first_difference, load, record, trace,
 };
-pub use print::{USAGE, out as print_out, report as print_report};
-pub use replay::{Replayed, replay};
+pub use seedlog_sim_commands::command::replay::{Replayed, replay};
 
-use cli::{Cli, Command};
-
+use self::cli::{Arguments, Cli, Command, ReplayArgs};
+use self::error::{CommandError, RecordingError};
 pub use crate::analysis::parallel::cores;
-use crate::analysis::{parallel, verify};
-use crate::check::Check;
+use crate::scenario::starter::read_scenario;
+
+/// The whole program, which has every command.
+#[derive(Debug)]
+struct Program;
+
+impl Arguments for Program {
+    type Init = init::InitArgs;
+    type Test = test::TestArgs;
+    type Doctor = doctor::DoctorArgs;
+    type Describe = describe::DescribeArgs;
+    type Serve = serve::ServeArgs;
+    type Do = control::DoArgs;
+}
 
 /// Runs the command line of this process and returns its exit code.
 #[must_use]
 #[expect(clippy::disallowed_methods, reason = "the command line is read here")]
 pub fn main() -> ExitCode {
-    match run(std::env::args_os()) {
-        Ok(code) => ExitCode::from(code),
-        Err(message) => {
-            eprintln!("sim: {message}");
-            ExitCode::from(USAGE)
-        }
-    }
-}
-
-fn parse(words: &[OsString]) -> Result<Cli, clap::Error> {
-    let command = help::with_groups(Cli::command()).mut_subcommand("test", test_help::with_details);
-    Cli::from_arg_matches(&command.try_get_matches_from(words)?)
+    simulator::exit_code(run(std::env::args_os()))
 }
 
 /// Runs a command line and returns its exit code. The first word is the program name.
@@ -72,85 +61,75 @@ fn parse(words: &[OsString]) -> Result<Cli, clap::Error> {
 /// Returns a one-line message if the command line, or a file that it names, is invalid.
 pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
     let words = Vec::from_iter(words);
-    let cli = match parse(&words) {
-        Ok(cli) => cli,
+    match simulator::parse(&words, |sim| sim.mut_subcommand("test", test_help::with_details)) {
+        Ok(command) => dispatch(&command).map_err(|error| error.to_string()),
         Err(error) if error.kind() == ErrorKind::DisplayHelp && test_help::is_short(&words) => {
             print::out(test_help::SHORT);
-            return Ok(0);
+            Ok(0)
         }
-        Err(error) => {
-            let missing = ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand;
-            if !error.use_stderr() || error.kind() == missing {
-                let _ = error.print();
-                return Ok(if error.use_stderr() { USAGE } else { 0 });
-            }
-            return Err(one_line(&error.to_string()));
-        }
-    };
-    dispatch(cli.command).map_err(|error| error.to_string())
+        Err(error) => simulator::report_usage(&error),
+    }
 }
 
 /// Runs a command and returns its exit code.
-fn dispatch(command: Command) -> Result<u8, Box<dyn std::error::Error>> {
+fn dispatch(command: &Command<Program>) -> Result<u8, Box<dyn Error>> {
+    if let Command::Explain(args) = command {
+        reject_identifier(&args.selector.scenario)?;
+    }
+    if let Some(code) = simulator::dispatch(command)? {
+        return Ok(code);
+    }
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the simulator lists every command")]
     Ok(match command {
-        Command::Check(args) => check::command(&args)?,
-        Command::Run(args) => execute::command(&args)?,
         Command::Init(args) => {
             log::open();
-            init::command(&args)?
+            init::command(args)?
         }
         Command::Test(args) => {
             log::open();
-            test::command(&args)?
+            test::command(args)?
         }
-        Command::Describe(args) => describe::command(&args)?,
-        Command::Doctor(args) => doctor::command(&args)?,
-        Command::Serve(args) => serve::command(&args)?,
-        Command::Do(args) => control::command(&args)?,
-        Command::New(args) => new::command(&args)?,
-        Command::Sweep(args) => sweep::command(&args)?,
-        Command::Merge(args) => sweep::merge::command(&args)?,
-        Command::Crashes(args) => crashes::command(&args)?,
-        Command::Trace(args) => trace::command(&args)?,
-        Command::Diff(args) => diff::command(&args)?,
-        Command::Replay(args) => replay::command(&args)?,
-        Command::Shrink(args) => shrink::command(&args)?,
-        Command::Explain(args) => explain::command(&args)?,
-        Command::Fork(args) => fork::command(&args)?,
-        Command::Bench(args) => bench::command(&args)?,
-        Command::Report(args) => report::command(&args)?,
+        Command::Describe(args) => describe::command(args)?,
+        Command::Doctor(args) => doctor::command(args)?,
+        Command::Serve(args) => serve::command(args)?,
+        Command::Do(args) => control::command(args)?,
+        Command::Merge(args) => merge::command(args)?,
+        Command::Replay(args) => replay_served_or_trials(args)?,
+        Command::Bench(args) => bench::command(args)?,
         Command::Completions { shell } => {
             let mut script = Vec::new();
-            clap_complete::generate(shell, &mut Cli::command(), "sim", &mut script);
+            clap_complete::generate(*shell, &mut Cli::<Program>::command(), "sim", &mut script);
             print::out(&String::from_utf8_lossy(&script));
             0
         }
-        Command::Script => {
-            print::out(crate::scenario::REFERENCE);
-            print::out(&invariants());
-            0
-        }
+        _ => unreachable!("the simulator has run the other commands"),
     })
 }
 
-/// Formats the table of all checks and their codes.
-fn invariants() -> String {
-    let row = |it: &Check| {
-        format!("| {} | {} | {} | {} |\n", it.code(), it.name(), it.group(), it.claim())
-    };
-    let rows: String = Check::ALL.iter().map(row).collect();
-    format!(
-        "\n# Invariants\n\nThe checks, by the codes that reports and scenarios use:\n\n\
-         | Code | Name | Group | Invariant |\n|---|---|---|---|\n{rows}"
-    )
+/// Fails if the scenario of `sim explain` is an identifier that `sim describe` knows.
+fn reject_identifier(path: &Path) -> Result<(), CommandError> {
+    match path.to_str().filter(|name| describe::is_known(name)) {
+        Some(id) if !path.is_file() && read_scenario(path).is_err() => {
+            Err(CommandError::ExplainOfIdentifier { id: id.into() })
+        }
+        _ => Ok(()),
+    }
 }
 
-/// Reduces a clap error to one line, without the usage text.
-fn one_line(text: &str) -> String {
-    let text = text.strip_prefix("error: ").unwrap_or(text);
-    let sim = text.split("\n\nUsage:").next().unwrap_or(text);
-    let sim = sim.split("\n\nFor more information").next().unwrap_or(sim);
-    sim.split_whitespace().collect::<Vec<_>>().join(" ")
+/// Replays a recording of `sim serve` or `sim test`.
+fn replay_served_or_trials(args: &ReplayArgs) -> Result<u8, CommandError> {
+    let file = args.recording.display().to_string();
+    let has_other_option = args.trace || args.state_changes || args.delays.is_some();
+    if Origin::of(&args.recording) == Some(Origin::Test) {
+        if has_other_option || args.exact {
+            return Err(RecordingError::OptionOfTrials { file }.into());
+        }
+        return test::replay(&args.recording, args.html.as_deref(), args.json);
+    }
+    if has_other_option {
+        return Err(RecordingError::TraceOfServed { file }.into());
+    }
+    serve::replay(&args.recording, args.html.as_deref(), args.json)
 }
 
 #[cfg(test)]
@@ -294,5 +273,10 @@ mod tests {
             assert!(message.contains("one of: "), "{message}");
             assert!(message.contains(known), "{message}");
         }
+    }
+
+    #[test]
+    fn the_command_line_definition_is_valid() {
+        Cli::<Program>::command().debug_assert();
     }
 }

@@ -10,7 +10,7 @@ use seedlog_sim_live::{Setup, recording};
 
 use super::cli::{duration, number};
 use super::error::{CommandError, OptionError, ValueError};
-use super::explain;
+use super::page;
 use super::output::{CommandReport, Output};
 use crate::run::{Verdict, shell_word};
 use crate::scenario::starter::read_scenario;
@@ -141,7 +141,7 @@ pub fn replay(path: &Path, html: Option<&Path>, json: bool) -> Result<u8, Comman
     };
     let page = html.map(|html| {
         let [path, html] = [path, html].map(|path| shell_word(&path.display().to_string()));
-        explain::page_of_served(session.run, &result, &format!("sim replay {path} --html {html}"))
+        page::page_of_served(session.run, &result, &format!("sim replay {path} --html {html}"))
     });
     let verdict =
         if divergence.is_some() { report.verdict.max(Verdict::Undecided) } else { report.verdict };

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{ErrorKind, IsTerminal, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 
 use clap::Args;
 use seedlog_sim_test::{
@@ -15,7 +16,7 @@ use super::cli::{ShardChoice, shard};
 use super::error::CommandError;
 use super::output::{Case, CommandReport, Output, Suite, check_file, warn};
 use super::sweep::fleet;
-use super::{explain, print, progress};
+use super::{page, print, progress};
 use crate::run::{Verdict, shell_word};
 
 /// The file that `sim init` writes.
@@ -144,14 +145,26 @@ fn report(name: &str, mut outcome: Outcome, has_page: bool) -> CommandReport {
     }
     CommandReport {
         suites: vec![Suite { name: "sim test".into(), cases }],
-        page: has_page.then(|| explain::page_of_test(name, &mut outcome)),
+        page: has_page.then(|| page::page_of_test(name, &mut outcome)),
         ..CommandReport::new(outcome.verdict, outcome.text(), outcome.json())
     }
 }
 
+/// Installs the Ctrl-C handler, and lets SIGTERM and SIGHUP stop the work as the first Ctrl-C does.
+/// A second one does not exit, because `timeout` and a closing terminal send theirs twice.
+fn catch_ctrl_c_and_termination() {
+    static ONCE: Once = Once::new();
+    progress::catch_ctrl_c();
+    ONCE.call_once(|| {
+        seedlog_sim_test::catch_termination(|| {
+            progress::interrupt();
+        });
+    });
+}
+
 /// Shows the progress of some work on stderr.
 pub fn with_console<T>(verbose: bool, work: impl FnOnce(&Console<'_>) -> T) -> T {
-    progress::catch_ctrl_c_and_termination();
+    catch_ctrl_c_and_termination();
     let bar = progress::bar(0, "{elapsed:>4} {wide_msg}");
     let next = Cell::new(PROGRESS_INTERVAL);
     let show = |activity: &str| {

@@ -18,6 +18,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
+use seedlog_recording::Origin;
 use serde::{Deserialize, Serialize};
 
 use self::search::SearchRecord;
@@ -26,7 +27,7 @@ use crate::history::{InvalidLog, ObservationLog};
 use crate::report::Outcome;
 use crate::trial::Finished;
 
-const MAGIC: &str = "seedlog trials ";
+const MAGIC: &str = Origin::Test.magic();
 const VERSION: u32 = 1;
 const MAX_HEADER_BYTES: u64 = 32;
 const MAX_ENTRY_BYTES: u64 = 1 << 30;
@@ -134,10 +135,7 @@ impl Recording {
 /// Returns whether a file was written by `sim test --record`, in any version.
 #[must_use]
 pub fn is_trial_recording(path: &Path) -> bool {
-    let mut start = [0; MAGIC.len()];
-    path.is_file()
-        && File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok()
-        && start == MAGIC.as_bytes()
+    Origin::of(path) == Some(Origin::Test)
 }
 
 /// Judges the trials in a file. It starts no command.

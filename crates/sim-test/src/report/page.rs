@@ -1,4 +1,4 @@
-//! The data of the HTML page. `sim/src/page/test.js` draws it.
+//! The data of the HTML page. `crates/sim-commands/src/page/test.js` draws it.
 
 use seedlog::time::{Instant, millis};
 use serde_json::{Value, json};

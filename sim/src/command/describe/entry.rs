@@ -6,8 +6,8 @@ use seedlog_sim_judge::undecided;
 use serde::Serialize;
 
 use super::{faults, roles};
-use crate::command::check::rules::RULES;
-use crate::command::held::INCONCLUSIVE_RUN;
+use crate::command::simulator::check::rules::RULES;
+use crate::command::simulator::held::INCONCLUSIVE_RUN;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]

@@ -1,10 +1,9 @@
 //! `sim sweep`: runs scenarios with many seeds in parallel.
 
 pub mod fleet;
-pub mod merge;
-mod outcome;
+pub mod outcome;
 mod plan;
-mod totals;
+pub mod totals;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;

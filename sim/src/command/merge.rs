@@ -7,8 +7,8 @@ use seedlog_sim_test::{ShardError, merge_shards};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::outcome::{self, Outcome};
-use super::totals::Totals;
+use super::sweep::outcome::{self, Outcome};
+use super::sweep::totals::Totals;
 use crate::command::cli::MergeArgs;
 use crate::command::output::{Case, CommandReport, FileError, Output, Suite};
 use crate::command::print;

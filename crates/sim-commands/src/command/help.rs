@@ -60,7 +60,7 @@ mod tests {
     use clap::CommandFactory as _;
 
     use super::*;
-    use crate::command::cli::Cli;
+    use crate::command::cli::tests::Cli;
 
     #[test]
     fn every_command_is_listed_once_unless_it_is_hidden() {

@@ -2,7 +2,7 @@
 //!
 //! A finding can also have the name of any other cause in `Cause::OF_CLUSTERS`.
 
-pub(crate) struct Rule {
+pub struct Rule {
     pub id: &'static str,
     /// One clause, without a period. A report shows it as the cause of a simulated problem.
     pub summary: &'static str,
@@ -10,11 +10,11 @@ pub(crate) struct Rule {
     pub fix: &'static str,
 }
 
-pub(crate) fn find(id: &str) -> Option<&'static Rule> {
+pub fn find(id: &str) -> Option<&'static Rule> {
     RULES.iter().find(|rule| rule.id == id)
 }
 
-pub(crate) const RULES: &[Rule] = &[
+pub const RULES: &[Rule] = &[
     Rule {
         id: "acks-0",
         summary: "the producer does not wait for a broker to confirm a record",

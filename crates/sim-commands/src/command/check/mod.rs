@@ -26,7 +26,7 @@ mod remedy;
 mod render;
 mod report;
 mod results;
-pub(crate) mod rules;
+pub mod rules;
 mod sarif;
 mod saved;
 mod scan;

@@ -25,18 +25,6 @@ pub fn catch_ctrl_c() {
     });
 }
 
-/// Installs the Ctrl-C handler, and lets SIGTERM and SIGHUP stop the work as the first Ctrl-C does.
-/// A second one does not exit, because `timeout` and a closing terminal send theirs twice.
-pub fn catch_ctrl_c_and_termination() {
-    static ONCE: Once = Once::new();
-    catch_ctrl_c();
-    ONCE.call_once(|| {
-        seedlog_sim_test::catch_termination(|| {
-            interrupt();
-        });
-    });
-}
-
 /// Runs to the end, with a progress bar in simulated time.
 pub fn finish_with_bar(mut run: Run) -> Report {
     /// Events between two updates of the bar.

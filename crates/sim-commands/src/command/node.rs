@@ -192,12 +192,13 @@ mod tests {
     use seedlog_recording::{HEAD, Writer};
 
     use super::*;
-    use crate::command::cli::{Cli, Command};
+    use crate::command::cli::Command;
+    use crate::command::cli::tests::Cli;
 
     /// Replays a broker that starts with the given disk contents and was recorded as halting.
     fn started(disk: Survived) -> Incarnation {
         let released = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("../crates/recording/tests/released/broker-1.rec");
+            .join("../recording/tests/released/broker-1.rec");
         let mut replay = Replay::open(&released).expect("the recording is valid");
         let mut start = replay
             .start()

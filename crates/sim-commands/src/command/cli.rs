@@ -1,30 +1,35 @@
 //! The command line of `sim`. Most doc comments here are the text of `--help`.
 
+use std::fmt::Debug;
 use std::path::PathBuf;
 
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use seedlog::time::Duration;
 
-use super::control::DoArgs;
-use super::describe::DescribeArgs;
-use super::doctor::DoctorArgs;
 use super::error::ValueError;
-use super::init::InitArgs;
-use super::serve::ServeArgs;
-use super::test::TestArgs;
 use crate::scenario::Client;
 use crate::value::parse_duration;
 
+/// The arguments of the commands that other crates define.
+pub trait Arguments: Debug {
+    type Init: Args + Debug;
+    type Test: Args + Debug;
+    type Doctor: Args + Debug;
+    type Describe: Args + Debug;
+    type Serve: Args + Debug;
+    type Do: Args + Debug;
+}
+
 #[derive(Parser, Debug)]
 #[command(name = "sim", version, propagate_version = true)]
-pub struct Cli {
+pub struct Cli<A: Arguments> {
     #[command(subcommand)]
-    pub command: Command,
+    pub command: Command<A>,
 }
 
 #[derive(Subcommand, Debug)]
-pub enum Command {
+pub enum Command<A: Arguments> {
     /// Test your Kafka configuration files against everyday failures.
     ///
     /// Builds the matching cluster and clients, and injects each failure at the worst moment:
@@ -45,7 +50,7 @@ pub enum Command {
         sim check . --claim lost=0 --exclude examples --sarif check.sarif\n  \
         sim check producer.properties consumer.properties topics.txt\n  \
         sim check application.yaml --profile prod --claim lost=0,skipped=0 --junit check.xml")]
-    Check(CheckArgs),
+    Check(Box<CheckArgs>),
     /// Run a scenario with one seed.
     ///
     /// Prints the verdict, what happened to the records, the injected faults and the checked
@@ -66,7 +71,7 @@ pub enum Command {
         sim init --image billing:1.4\n  \
         sim init --compose billing mailer\n  \
         sim init --env SPRING_PROFILES_ACTIVE=local -- java -jar target/shop.jar")]
-    Init(Box<InitArgs>),
+    Init(Box<A::Init>),
     /// Find the fault after which your application loses, duplicates or reorders records.
     ///
     /// Runs the application, in any language, against many fresh clusters. Each run, or trial,
@@ -78,12 +83,12 @@ pub enum Command {
     /// SPRING_KAFKA_BOOTSTRAP_SERVERS. In its command, {bootstrap} is replaced with them, {dir}
     /// with an empty directory for the trial, and {instance} with the lowest number that no other
     /// running instance has.
-    Test(Box<TestArgs>),
+    Test(Box<A::Test>),
     /// Show which parts of `sim test` work on this machine, and how to enable the others.
     ///
     /// Tries the simulated clock, isolation, images and each store. Exits with 0 even if some are
     /// missing, because few tests need all of them.
-    Doctor(DoctorArgs),
+    Doctor(A::Doctor),
     /// Explain an identifier from a report, or list them all.
     ///
     /// Knows the reasons for an undecided test, the causes, the faults, the rules of `sim check`,
@@ -91,7 +96,7 @@ pub enum Command {
     #[command(after_help = "Examples:\n  sim describe no-output\n  \
         sim describe --kind fault\n  \
         sim describe --schema > seedlog.schema.json")]
-    Describe(DescribeArgs),
+    Describe(A::Describe),
     /// Serve a simulated cluster to real Kafka clients, and make it fail on command.
     ///
     /// Prints the bootstrap servers and the address of the control API. Inject faults with `sim do`
@@ -101,7 +106,7 @@ pub enum Command {
     /// and exits with the code of the verdict.
     #[command(after_help = "Examples:\n  sim serve --port 9092 --topic orders:6\n  \
                             sim serve my-scenario.toml --claim lost=0 --record run.rec")]
-    Serve(ServeArgs),
+    Serve(A::Serve),
     /// Inject a fault into `sim serve`, wait for a condition, or print its report.
     ///
     /// `sim do --list` shows the named faults and the rules, and `sim script` the actions and
@@ -111,7 +116,7 @@ pub enum Command {
                             sim do 'lost-produce-response topic=orders nth=3'\n  \
                             sim do 'on OffsetCommit group=billing error NOT_COORDINATOR'\n  \
                             sim do 'wait offset(billing, orders-0) >= 100' report")]
-    Do(DoArgs),
+    Do(A::Do),
     /// Run scenarios with many seeds in parallel.
     ///
     /// Prints each failed run with the command that reproduces it, then a summary. The exit code is
@@ -646,7 +651,7 @@ pub struct ForkArgs {
     pub jobs: Option<u16>,
 }
 
-pub(super) fn duration(text: &str) -> Result<Duration, ValueError> {
+pub fn duration(text: &str) -> Result<Duration, ValueError> {
     parse_duration(text).ok_or_else(|| ValueError::Duration(text.into()))
 }
 
@@ -664,7 +669,7 @@ pub struct Seeds {
     pub end: u64,
 }
 
-pub(super) fn number(text: &str) -> Result<u64, ValueError> {
+pub fn number(text: &str) -> Result<u64, ValueError> {
     text.parse().map_err(|_| ValueError::Number)
 }
 
@@ -705,8 +710,22 @@ pub fn shard(text: &str) -> Result<ShardChoice, ValueError> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
+
+    #[derive(Args, Debug)]
+    pub struct NoArguments {}
+
+    impl Arguments for NoArguments {
+        type Init = NoArguments;
+        type Test = NoArguments;
+        type Doctor = NoArguments;
+        type Describe = NoArguments;
+        type Serve = NoArguments;
+        type Do = NoArguments;
+    }
+
+    pub type Cli = super::Cli<NoArguments>;
 
     #[test]
     fn ranges_and_shards_are_parsed_or_rejected() {
@@ -733,11 +752,5 @@ mod tests {
             };
             assert_eq!(parse(old), parse(new));
         }
-    }
-
-    #[test]
-    fn the_command_line_definition_is_valid() {
-        use clap::CommandFactory as _;
-        Cli::command().debug_assert();
     }
 }

@@ -5,25 +5,13 @@ pub use seedlog_sim_run::replay::{Replayed, replay};
 
 use super::cli::ReplayArgs;
 use super::error::{CommandError, RecordingError};
-use super::{execute, held, node, print, serve};
+use super::{execute, held, node, print};
 use crate::run::{Recording, Run};
 use crate::scenario::text::read_file;
 
 /// Replays a run, and reports where it diverges from the recording.
 pub fn command(args: &ReplayArgs) -> Result<u8, CommandError> {
     let file = args.recording.display().to_string();
-    if seedlog_sim_test::is_trial_recording(&args.recording) {
-        if args.trace || args.state_changes || args.delays.is_some() || args.exact {
-            return Err(RecordingError::OptionOfTrials { file }.into());
-        }
-        return super::test::replay(&args.recording, args.html.as_deref(), args.json);
-    }
-    if seedlog_sim_live::recording::is_recording(&args.recording) {
-        if args.trace || args.state_changes || args.delays.is_some() {
-            return Err(RecordingError::TraceOfServed { file }.into());
-        }
-        return serve::replay(&args.recording, args.html.as_deref(), args.json);
-    }
     if args.html.is_some() {
         return Err(RecordingError::NotServed { file }.into());
     }
