@@ -80,6 +80,8 @@ pub mod access;
 pub mod broker;
 pub mod channel;
 pub mod client;
+#[doc(hidden)]
+pub mod collections;
 pub mod config;
 pub mod controller;
 pub mod coordinator;

@@ -10,6 +10,7 @@ use core::fmt::Write as _;
 
 use bytes::Bytes;
 
+use crate::collections::CollectTree as _;
 use crate::ids::{Offset, PartitionId, Uuid};
 
 /// Encodes the file: a version, the number of entries, and one line per partition. This is Kafka's
@@ -30,7 +31,7 @@ pub(super) fn decode(file: &[u8]) -> BTreeMap<PartitionId, Offset> {
     let mut lines = text.lines();
     let counted = lines.next() == Some("0")
         && lines.next().and_then(|count| count.parse().ok()) == Some(lines.clone().count());
-    if counted { lines.filter_map(line).collect() } else { BTreeMap::new() }
+    if counted { lines.filter_map(line).collect_tree() } else { BTreeMap::new() }
 }
 
 fn line(line: &str) -> Option<(PartitionId, Offset)> {

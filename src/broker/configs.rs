@@ -8,6 +8,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::broker::BrokerSetup;
+use crate::collections::CollectTree as _;
 use crate::config::known::{self, Kind, Reach, Rule};
 use crate::config::{BrokerConfig, Known};
 use crate::error::ErrorCode;
@@ -98,7 +99,7 @@ fn topic(image: &Image, name: &TopicName) -> Result<Vec<ConfigEntry>, ConfigErro
 fn of_all_brokers(image: &Image) -> Vec<ConfigEntry> {
     let stored = image.configs.get(&ConfigResource::Broker(None)).into_iter().flatten();
     let names = stored.map(|(name, _)| Arc::clone(name));
-    let names: BTreeSet<Arc<str>> = names.chain([Arc::from(AGREED)]).collect();
+    let names: BTreeSet<Arc<str>> = names.chain([Arc::from(AGREED)]).collect_tree();
     let entry = |name: &Arc<str>| {
         let mut values = image.broker_values(name);
         values.retain(|(_, source)| *source == ConfigSource::Brokers);

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::broker::metadata_log::Changes;
 use crate::broker::node::Node;
 use crate::broker::partitions::{Partitions, Replicas};
+use crate::collections::CollectTree as _;
 use crate::config::{Setting, known};
 use crate::defect::{Defect, Defects};
 use crate::event::Event;
@@ -24,7 +25,7 @@ impl Partitions {
     /// Returns all partitions in the metadata image, plus hosted partitions that are no longer in
     /// it.
     pub(super) fn with_all_of(&self, image: &Image) -> BTreeSet<PartitionId> {
-        image.partitions().map(|(id, _)| id).chain(self.ids()).collect()
+        image.partitions().map(|(id, _)| id).chain(self.ids()).collect_tree()
     }
 
     /// Applies changed settings to the replicas.
@@ -147,7 +148,7 @@ impl Partitions {
             };
             Some((*id, report))
         };
-        self.leaderless.iter().filter_map(report).collect()
+        self.leaderless.iter().filter_map(report).collect_tree()
     }
 }
 

@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use crate::broker::partitions::Replicas;
 use crate::broker::purgatory::{Purgatory, WaitResult};
+use crate::collections::CollectTree as _;
 use crate::coordinator::Requester;
 use crate::coordinator::respond;
 use crate::error::ErrorCode;
@@ -81,7 +82,7 @@ pub(super) fn list(
 fn named_twice(request: &ListOffsetsRequest) -> BTreeSet<(&TopicRef, i32)> {
     let mut seen = BTreeSet::new();
     let named = request.partitions.iter().map(|query| (&query.topic, query.partition));
-    named.filter(|partition| !seen.insert(*partition)).collect()
+    named.filter(|partition| !seen.insert(*partition)).collect_tree()
 }
 
 /// Searches a batch that was read from disk for each request that waits for it.

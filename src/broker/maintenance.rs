@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 
 use crate::broker::checkpoint;
 use crate::broker::partitions::Partitions;
+use crate::collections::CollectTree as _;
 use crate::ids::{Offset, PartitionId};
 use crate::machine::{Effect, Effects, FileKey};
 use crate::time::Now;
@@ -12,7 +13,7 @@ impl Partitions {
     /// Writes the high watermark checkpoint if its content has changed.
     pub(super) fn checkpoint(&mut self, out: &mut Effects) {
         let watermarks: BTreeMap<PartitionId, Offset> =
-            self.iter().map(|(id, replica)| (id, replica.high_watermark())).collect();
+            self.iter().map(|(id, replica)| (id, replica.high_watermark())).collect_tree();
         let value = checkpoint::encode(&watermarks);
         if value != self.written_high_watermarks {
             self.written_high_watermarks = value.clone();

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::broker::checkpoint;
+use crate::collections::{CollectTree as _, CompactSort as _};
 use crate::ids::{BrokerEpoch, LogId, Offset, PartitionId};
 use crate::log::Log;
 use crate::machine::{Effect, Effects, FileKey, LogName, Survived, SurvivedLog};
@@ -30,7 +31,7 @@ impl RecoveredLogs {
     pub(super) fn new(mut files: Survived, incomplete: BTreeSet<PartitionId>) -> Self {
         let logs = core::mem::take(&mut files.logs).into_iter();
         let logs = logs.filter(|log| *log.name != LogName::Metadata);
-        let logs = logs.map(|log| (Arc::clone(&log.name), log)).collect();
+        let logs = logs.map(|log| (Arc::clone(&log.name), log)).collect_tree();
         let high_watermarks = high_watermarks(&files);
         RecoveredLogs { files, logs, high_watermarks, incomplete, is_checkpoint_invalid: false }
     }
@@ -69,7 +70,7 @@ impl RecoveredLogs {
     /// Removes the stray logs, which no replica has taken.
     pub(super) fn remove_strays(self, out: &mut Effects) {
         let mut strays: Vec<SurvivedLog> = self.logs.into_values().collect();
-        strays.sort_by_key(|log| log.log);
+        strays.compact_sort_by_key(|log| log.log);
         for SurvivedLog { log, name, .. } in strays {
             remove_log(log, out);
             if matches!(*name, LogName::Partition { id, .. } if self.incomplete.contains(&id)) {
@@ -96,7 +97,7 @@ fn high_watermarks(disk: &Survived) -> BTreeMap<PartitionId, Offset> {
 /// not survive this start.
 pub(super) fn incomplete_logs(disk: &Survived, out: &mut Effects) -> BTreeSet<PartitionId> {
     let committed = high_watermarks(disk);
-    let mut incomplete: BTreeSet<PartitionId> = committed.keys().copied().collect();
+    let mut incomplete: BTreeSet<PartitionId> = committed.keys().copied().collect_tree();
     for log in &disk.logs {
         let LogName::Partition { id, .. } = *log.name else { continue };
         let is_short =

@@ -14,6 +14,7 @@ use crate::access::Principal;
 use crate::broker::component::Component;
 use crate::broker::node::Node;
 use crate::channel::RequestQueues;
+use crate::collections::CollectTree as _;
 use crate::config::BrokerConfig;
 use crate::coordinator::Requester;
 use crate::event::{CoveragePoint, Event};
@@ -124,7 +125,7 @@ fn quota_of(
         let client_id = of_id.is_some().then(|| Arc::clone(client_id));
         let parts = [(USER, of_user), (CLIENT_ID, of_id)].into_iter();
         let entity: QuotaEntity =
-            parts.filter_map(|(kind, name)| Some((kind.into(), name?))).collect();
+            parts.filter_map(|(kind, name)| Some((kind.into(), name?))).collect_tree();
         let limit = image.quotas.get(&entity)?.get(quota.name())?.trim().parse().ok();
         Some(((quota, user, client_id), limit.filter(|limit| *limit > 0)?))
     })

@@ -28,6 +28,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use crate::collections::CollectTree as _;
 use crate::error::ErrorCode;
 use crate::ids::{Endpoint, LeaderEpoch, NodeId, TopicId, TopicName, TopicRef};
 use crate::message::metadata::{MetadataResponse, PartitionInfo, TopicInfo};
@@ -205,8 +206,11 @@ impl Metadata {
     /// Merges a Metadata response. Returns whether anything changed.
     pub fn update(&mut self, response: &MetadataResponse) -> bool {
         let mut next = Metadata { controller: response.controller, ..Metadata::default() };
-        next.brokers =
-            response.brokers.iter().map(|broker| (broker.node, broker.endpoint.clone())).collect();
+        next.brokers = response
+            .brokers
+            .iter()
+            .map(|broker| (broker.node, broker.endpoint.clone()))
+            .collect_tree();
         if next.brokers.is_empty() {
             // This broker has not loaded the cluster metadata yet, so the client must try another
             // one.

@@ -255,7 +255,8 @@ macro_rules! settings {
             pub fn all_names() -> alloc::vec::Vec<&'static str> {
                 let names = Self::NAMES.iter().copied();
                 $(let names = names.chain($all().map(|known| known.name));)?
-                let names: alloc::collections::BTreeSet<&'static str> = names.collect();
+                let names: alloc::collections::BTreeSet<&'static str> =
+                    $crate::collections::CollectTree::collect_tree(names);
                 names.into_iter().collect()
             }
 

@@ -8,6 +8,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use crate::collections::CollectTree as _;
 use crate::ids::{NodeId, PartitionId};
 use crate::metadata::Image;
 
@@ -37,7 +38,7 @@ impl Plan {
     fn new(image: &Image, leaving: &[NodeId]) -> Self {
         let active = image.brokers.iter().filter(|(_, broker)| broker.is_active());
         let staying = active.filter(|(node, _)| !leaving.contains(node));
-        let mut hosts: BTreeMap<NodeId, usize> = staying.map(|(node, _)| (*node, 0)).collect();
+        let mut hosts: BTreeMap<NodeId, usize> = staying.map(|(node, _)| (*node, 0)).collect_tree();
         let settled = image.partitions().filter(|(_, partition)| !partition.is_reassigning());
         let partitions: Vec<Move> =
             settled.map(|(id, partition)| (id, partition.replicas.to_vec())).collect();
@@ -114,7 +115,8 @@ impl Plan {
 
     /// Swaps preferred leaders inside partitions until no swap helps. Moves no data.
     fn even_leaders(&mut self) {
-        let mut leads: BTreeMap<NodeId, usize> = self.hosts.keys().map(|node| (*node, 0)).collect();
+        let mut leads: BTreeMap<NodeId, usize> =
+            self.hosts.keys().map(|node| (*node, 0)).collect_tree();
         for (_, replicas) in &self.partitions {
             if let Some(count) = leads.get_mut(&replicas[0]) {
                 *count += 1;

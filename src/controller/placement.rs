@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::collections::CollectTree as _;
 use crate::error::ErrorCode;
 use crate::ids::NodeId;
 use crate::metadata::Image;
@@ -30,7 +31,7 @@ impl Load {
             let active = broker.is_active();
             (*node, BrokerLoad { active, rack: broker.rack.clone(), replicas: 0, leads: 0 })
         });
-        let mut load = Load { brokers: brokers.collect() };
+        let mut load = Load { brokers: brokers.collect_tree() };
         for (_, partition) in image.partitions() {
             let stays = |node: &NodeId| !partition.removing.contains(node);
             let replicas: Vec<NodeId> = partition.replicas.iter().copied().filter(stays).collect();

@@ -4,6 +4,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use crate::collections::CollectTree as _;
 use crate::ids::{BrokerEpoch, NodeId, Offset, PartitionId};
 use crate::message::cluster::LogReport;
 use crate::metadata::Image;
@@ -35,7 +36,7 @@ impl Sessions {
         let live = image.brokers.iter().filter(|(_, broker)| !broker.fenced);
         let live = live.filter(|(_, broker)| broker.epoch >= oldest);
         let sessions = live.map(|(node, broker)| (*node, Session::new(broker.epoch, expires)));
-        Sessions { by_node: sessions.collect() }
+        Sessions { by_node: sessions.collect_tree() }
     }
 
     /// Opens the session of a newly registered broker.

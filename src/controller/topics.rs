@@ -5,6 +5,7 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::collections::CompactSort as _;
 use crate::controller::configs::validate_topic_config;
 use crate::controller::placement::Load;
 use crate::controller::rules::{Draft, Rules};
@@ -198,7 +199,7 @@ fn manual_assignment(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<No
         return Err(api_error(ErrorCode::InvalidRequest, message));
     }
     let mut assignments = topic.assignments.clone();
-    assignments.sort_by_key(|(index, _)| *index);
+    assignments.compact_sort_by_key(|(index, _)| *index);
     let gapless = (0..).zip(&assignments).all(|(expected, (index, _))| expected == *index);
     if !gapless || assignments.len() > MAX_PARTITIONS {
         let message = "assigned partitions count from zero without gaps";

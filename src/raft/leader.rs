@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use crate::collections::CompactSort as _;
 use crate::defect::Defect;
 use crate::error::ErrorCode;
 use crate::event::{CoveragePoint, Event};
@@ -162,7 +163,7 @@ impl Raft {
         let Role::Leader(leader) = &self.role else { return };
         let me = self.me.expect("a leader is a voter");
         let mut heirs: Vec<usize> = (0..leader.voters.len()).filter(|at| *at != me).collect();
-        heirs.sort_by_key(|at| (core::cmp::Reverse(leader.voters[*at].end), *at));
+        heirs.compact_sort_by_key(|at| (core::cmp::Reverse(leader.voters[*at].end), *at));
         let preferred = heirs.iter().map(|at| self.server.voters[*at].key).collect();
         self.become_resigned(now, preferred, out);
         self.pump(now, out);

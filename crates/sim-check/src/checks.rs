@@ -371,15 +371,26 @@ impl CheckResults {
     #[cold]
     #[inline(never)]
     fn violated(&mut self, check: Check, detail: impl FnOnce() -> Detail) {
-        self.counts[check.index()].violations += 1;
-        if self.violations.len() < MAX_VIOLATIONS {
-            let Detail { text, mut subject } = detail();
-            subject.is_quorum = check.concerns_quorum();
-            subject.is_read = check.concerns_reads();
-            let at = self.now;
-            let event = self.event;
-            self.violations.push(Violation { check, at, event, detail: text, subject });
+        if self.count_violation(check) {
+            self.keep_violation(check, detail());
         }
+    }
+
+    /// Returns whether there is room for its detail. Each caller has a copy of `violated`, so the
+    /// work is done here.
+    #[inline(never)]
+    fn count_violation(&mut self, check: Check) -> bool {
+        self.counts[check.index()].violations += 1;
+        self.violations.len() < MAX_VIOLATIONS
+    }
+
+    #[inline(never)]
+    fn keep_violation(&mut self, check: Check, Detail { text, mut subject }: Detail) {
+        subject.is_quorum = check.concerns_quorum();
+        subject.is_read = check.concerns_reads();
+        let at = self.now;
+        let event = self.event;
+        self.violations.push(Violation { check, at, event, detail: text, subject });
     }
 
     #[must_use]

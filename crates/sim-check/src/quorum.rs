@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::CollectTree as _;
 use seedlog::event::{METADATA_LOG_NAME, RaftRole};
 use seedlog::ids::{LeaderEpoch, LogPoint, NodeId, Offset, QuorumEpoch};
 
@@ -43,7 +44,7 @@ pub struct Quorum {
 impl Quorum {
     #[must_use]
     pub fn new(voters: impl IntoIterator<Item = NodeId>) -> Self {
-        Quorum { voters: voters.into_iter().collect(), ..Quorum::default() }
+        Quorum { voters: voters.into_iter().collect_tree(), ..Quorum::default() }
     }
 
     fn is_voter(&self, node: NodeId) -> bool {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::config::ExtraSettings;
 use seedlog::event::{Event, RaftRole};
 use seedlog::ids::{
@@ -70,8 +71,11 @@ impl Checkers {
         state.running = true;
         state.registered = None;
         state.applied = Offset::NONE;
-        state.logs =
-            disk_state.logs.iter().map(|log| (log.log, ShadowName::from(&*log.name))).collect();
+        state.logs = disk_state
+            .logs
+            .iter()
+            .map(|log| (log.log, ShadowName::from(&*log.name)))
+            .collect_tree();
         let snapshot = disk_state.file(FileKey::Snapshot).cloned().and_then(snapshot_point);
         let clean = disk_state.file(FileKey::CleanShutdown).is_some();
         for log in &disk_state.logs {

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use bytes::Bytes;
+use seedlog::collections::CollectTree as _;
 use seedlog::event::{OffsetNote, TransactionNote};
 use seedlog::ids::{NodeId, Offset, TopicName};
 use seedlog::message::coordinator::CoordinatorKind;
@@ -71,7 +72,7 @@ impl Subject {
     /// Replaces generated topic and member IDs with names.
     pub fn rename(&mut self, named: impl Fn(String) -> String) {
         for set in [&mut self.processes, &mut self.partitions, &mut self.tokens] {
-            *set = std::mem::take(set).into_iter().map(&named).collect();
+            *set = std::mem::take(set).into_iter().map(&named).collect_tree();
         }
         for (partition, _) in &mut self.positions {
             *partition = named(std::mem::take(partition));

@@ -107,7 +107,14 @@ pub struct CheckContext<'a> {
 
 impl CheckContext<'_> {
     pub fn expect(&mut self, check: Check, holds: bool, text: impl FnOnce() -> String) {
-        self.checkers.expect(check, holds, || format!("{} {}", self.name, text()));
+        self.record(check, (!holds).then(text));
+    }
+
+    /// Is not generic, so that the many rules share its code.
+    fn record(&mut self, check: Check, violation: Option<String>) {
+        let holds = violation.is_none();
+        let text = || format!("{} {}", self.name, violation.unwrap_or_default());
+        self.checkers.expect(check, holds, text);
     }
 
     /// Records, in an audit, that obligation `key` is pending. Returns `false` once it has been

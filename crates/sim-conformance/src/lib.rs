@@ -74,7 +74,6 @@ use self::writes::Writes;
 pub use self::stabilization::unsettled;
 
 /// The conformance checks of one run, with the reference models of every process.
-#[derive(Clone)]
 pub struct Conformance {
     scenario: Arc<Scenario>,
     processes: Vec<ProcessModel>,
@@ -83,6 +82,19 @@ pub struct Conformance {
     /// The time and description of the latest sign of instability. `None` until the stabilization
     /// phase begins.
     pub instability: Option<(Instant, String)>,
+}
+
+/// A derived method would be compiled in each crate that forks a run.
+impl Clone for Conformance {
+    #[inline(never)]
+    fn clone(&self) -> Self {
+        Conformance {
+            scenario: self.scenario.clone(),
+            processes: self.processes.clone(),
+            input: self.input.clone(),
+            instability: self.instability.clone(),
+        }
+    }
 }
 
 /// The reference models of one incarnation of a process.

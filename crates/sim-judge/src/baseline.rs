@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::time::Instant;
 
 use crate::content::{Content, number};
@@ -44,7 +45,7 @@ pub fn outputs_of(trace: &Trace) -> BTreeMap<Destination, Outputs> {
     }
     let mut outputs = BTreeMap::new();
     for (topic, all) in contents {
-        let distinct = all.iter().collect::<BTreeSet<_>>().len();
+        let distinct = all.iter().collect_tree::<BTreeSet<_>>().len();
         outputs.insert(topic, Outputs { count: all.len(), distinct });
     }
     for (destination, rows) in &trace.rows {
@@ -126,13 +127,15 @@ fn output_times(trace: &Trace) -> impl Iterator<Item = Instant> {
 
 /// Returns the longest time between an output and the input or output before it.
 pub fn longest_gap(history: &History) -> Duration {
-    let mut outputs: BTreeSet<Instant> = history.inputs().iter().flat_map(output_times).collect();
+    let mut outputs: BTreeSet<Instant> =
+        history.inputs().iter().flat_map(output_times).collect_tree();
     if history.is_fixed {
         // A trial waits for the commits anyway, and thereby for the totals that they flush.
         let last = history.commits.last().map_or(Instant::ZERO, |commit| commit.at + SAME_TIME);
         outputs.extend(history.updates().iter().map(|update| update.at).filter(|at| *at > last));
     }
-    let mut all: BTreeSet<Instant> = history.inputs().iter().map(|trace| trace.written).collect();
+    let mut all: BTreeSet<Instant> =
+        history.inputs().iter().map(|trace| trace.written).collect_tree();
     // A row whose statement is unknown has the time of its input.
     outputs.retain(|at| !all.contains(at));
     all.extend(&outputs);
@@ -269,7 +272,7 @@ impl Baseline {
     ) -> Result<Baseline, Unrepeatable> {
         let model = Model::new(runs, count, &scope);
         let judged = model.outputs(runs, &scope);
-        let steps = model.topics_with(TopicRole::Step).collect();
+        let steps = model.topics_with(TopicRole::Step).collect_tree();
         let normal = NormalRuns {
             runs,
             count,
@@ -297,7 +300,7 @@ impl Baseline {
 
         let expected = expected_outputs(&other, runs, &model);
         let groups: [BTreeSet<Name>; 2] =
-            runs.map(|run| run.offsets.keys().map(|reader| reader.group.clone()).collect());
+            runs.map(|run| run.offsets.keys().map(|reader| reader.group.clone()).collect_tree());
         let mut history = runs[1].clone();
         history.observed.evaluations.absorb(&runs[0].evaluations);
         history.observed.registry_requests =
@@ -409,7 +412,7 @@ impl Baseline {
     /// Returns the input topics of which no token reaches an output.
     pub fn topics_without_output(&self) -> Vec<&str> {
         let topic = |input: usize| &*self.history.inputs()[input].partition.topic;
-        let mut topics: BTreeSet<&str> = (0..self.count()).map(topic).collect();
+        let mut topics: BTreeSet<&str> = (0..self.count()).map(topic).collect_tree();
         for input in (0..self.count()).filter(|input| self.has_output(*input)) {
             topics.remove(topic(input));
         }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::CollectTree as _;
 use seedlog_catalog::text::shell_word;
 
 use crate::baseline::Baseline;
@@ -58,7 +59,7 @@ pub fn unjudged_order(baseline: &Baseline, claims: &[Claim]) -> Option<Undecided
             topics.push(topic);
         }
     }
-    let keys: BTreeSet<_> = baseline.history.inputs().iter().map(|trace| &trace.key).collect();
+    let keys: BTreeSet<_> = baseline.history.inputs().iter().map(|trace| &trace.key).collect_tree();
     let reason = if topics.is_empty() && ordered_tables(baseline).next().is_some() {
         return None;
     } else if topics.is_empty() {

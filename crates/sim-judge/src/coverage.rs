@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::message::Api;
 use seedlog::time::Instant;
 use serde::{Deserialize, Serialize};
@@ -703,7 +704,7 @@ impl Coverage {
         for kind in Kind::ALL {
             let is_in_round = |problem: &&Problem| round_at(&trial.rounds, problem.at) == index;
             let inputs: BTreeSet<usize> =
-                judgment.of(kind).filter(is_in_round).map(|problem| problem.input).collect();
+                judgment.of(kind).filter(is_in_round).map(|problem| problem.input).collect_tree();
             if let count @ 1.. = inputs.len() + judgment.keys(kind) {
                 let seen = self.occurrences.entry(kind).or_default();
                 seen.faults += 1;

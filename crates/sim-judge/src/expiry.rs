@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use seedlog::collections::CollectTree as _;
+
 use crate::call::{Access, Call};
 use crate::history::History;
 
@@ -52,10 +54,10 @@ pub fn deciding_expiries(normal: &History) -> BTreeSet<Expiry<'_>> {
         let is_claim = claimed.contains(table);
         Some(Expiry { table, time: call.expiry?, process: call.by.process(), is_claim })
     });
-    expiries.filter(|expiry| expiry.is_claim || read.contains(expiry.table)).collect()
+    expiries.filter(|expiry| expiry.is_claim || read.contains(expiry.table)).collect_tree()
 }
 
 fn tables_with(normal: &History, is_matching: fn(&Call) -> bool) -> BTreeSet<&str> {
     let calls = normal.calls_since_first_input().filter(|call| is_matching(call));
-    calls.map(|call| &*call.operation.object).collect()
+    calls.map(|call| &*call.operation.object).collect_tree()
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::time::Instant;
 use seedlog_catalog::text::shell_word;
 
@@ -213,7 +214,7 @@ fn has_other_step_order(history: &History, first: usize) -> bool {
         return false;
     }
     let outputs: BTreeSet<Instant> =
-        copies.clone().map(|copy| first_output(history, copy)).collect();
+        copies.clone().map(|copy| first_output(history, copy)).collect_tree();
     let entity = history.entity_of(first);
     let is_overtaken = (copies.end..entity.end)
         .any(|later| Some(&history.inputs()[later].written) <= outputs.last());

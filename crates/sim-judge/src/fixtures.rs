@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::error::ErrorCode;
 use seedlog::message::Api;
 use seedlog::message::produce::Acks;
@@ -481,7 +482,7 @@ pub fn plan_scope() -> Scope {
 pub fn fields(text: &str) -> Arc<Fields> {
     let field = |text: &str| Field::Value { text: text.into(), is_round_time: false };
     let pairs = text.split(' ').filter_map(|pair| pair.split_once('='));
-    Arc::new(pairs.map(|(path, text)| (path.into(), field(text))).collect())
+    Arc::new(pairs.map(|(path, text)| (path.into(), field(text))).collect_tree())
 }
 
 /// Adds the fields of a value in which no time is close to the present.

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
+
 use crate::history::{Destination, History, Trace};
 use crate::scope::Scope;
 use crate::undecided::{ReasonId, UndecidedReason};
@@ -11,7 +13,7 @@ use crate::undecided::{ReasonId, UndecidedReason};
 pub fn destinations_of(trace: &Trace) -> BTreeSet<Destination> {
     let topics = trace.outputs().map(|record| Destination::Topic(record.partition.topic.clone()));
     let others = trace.rows.iter().filter(|(_, rows)| !rows.seen.is_empty());
-    topics.chain(others.map(|(destination, _)| destination.clone())).collect()
+    topics.chain(others.map(|(destination, _)| destination.clone())).collect_tree()
 }
 
 /// An output that `one-of` names.
@@ -41,7 +43,7 @@ impl Outcome {
                 }));
             }
         }
-        all.sort();
+        all.compact_sort();
         Outcome(all)
     }
 

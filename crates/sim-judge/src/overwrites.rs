@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
+
 use crate::call::{Access, Call};
 use crate::history::{Destination, History, Name, Row, Table, names_only_entity};
 
@@ -131,9 +133,9 @@ pub struct StaleWrite<'a> {
 
 /// Finds the stale writes to one row. A redelivery that writes all its inputs again has none.
 pub fn stale_writes(mut writes: Vec<RowWrite<'_>>) -> Vec<StaleWrite<'_>> {
-    writes.sort_by_key(|write| (write.call.committed, write.call.at, write.rank));
+    writes.compact_sort_by_key(|write| (write.call.committed, write.call.at, write.rank));
     let last: BTreeMap<usize, usize> =
-        writes.iter().enumerate().map(|(index, write)| (write.rank, index)).collect();
+        writes.iter().enumerate().map(|(index, write)| (write.rank, index)).collect_tree();
     let mut newest: Option<RowWrite<'_>> = None;
     let mut found = Vec::new();
     for (index, write) in writes.into_iter().enumerate() {
@@ -183,7 +185,7 @@ pub fn writes_of_entity<'a>(
     }
     let mut usual =
         Vec::from_iter(normal.entity_of(base).flat_map(|input| assignments(normal, input, table)));
-    usual.sort_by_key(|call| call.committed);
+    usual.compact_sort_by_key(|call| call.committed);
     let mut writes = Vec::new();
     for input in inputs {
         for call in assignments(history, input, table) {

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
+use seedlog::collections::CompactSort as _;
 use seedlog::time::Instant;
 
 use crate::digest::Digest;
@@ -114,7 +115,7 @@ impl Transcript {
                 call.inputs, call.returned, call.rows, call.keys
             )),
         }));
-        events.sort_by_key(|event| event.at);
+        events.compact_sort_by_key(|event| event.at);
         Transcript::new(events)
     }
 

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::io::Write as _;
 
+use seedlog::collections::CompactSort as _;
 use seedlog_sim_check::Check;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::Fault;
@@ -350,7 +351,9 @@ pub fn delivery_report(report: &Report) -> String {
     let others = waits.len() - longest.len();
     shown.extend(longest);
     // Statements that violate a claim come first.
-    shown.sort_by_key(|statement| !report.findings.iter().any(|it| it.violates(statement.harm)));
+    shown.compact_sort_by_key(|statement| {
+        !report.findings.iter().any(|it| it.violates(statement.harm))
+    });
     let mut text = String::new();
     for (index, statement) in shown.iter().enumerate() {
         text += &row(statement.harm.key(), &format!("{}: {}", statement.what, statement.why));

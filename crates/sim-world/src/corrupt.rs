@@ -59,8 +59,12 @@ pub(super) fn apply(message: &mut Message, flip: Flip) -> bool {
     let Some(flipped) = flip_at(chunk, flip.byte, flip.bit) else { return false };
     *chunk = flipped;
     match &mut changed {
-        Message::Request(_, request, content_hash) => *content_hash = ContentHash::of(request),
-        Message::Response(_, response, content_hash) => *content_hash = ContentHash::of(response),
+        Message::Request(_, request, content_hash) => {
+            *content_hash = ContentHash::of_request(request)
+        }
+        Message::Response(_, response, content_hash) => {
+            *content_hash = ContentHash::of_response(response)
+        }
         Message::Fin => {}
     }
     *message = changed;

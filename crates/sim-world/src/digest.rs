@@ -3,7 +3,8 @@
 use std::hash::{Hash, Hasher};
 
 use seedlog::ids::{ConnId, CorrelationId};
-use seedlog::machine::Input;
+use seedlog::machine::{Effect, Input};
+use seedlog::message::{Request, Response};
 
 /// A hash of everything that a world has delivered so far, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -82,14 +83,14 @@ impl DigestStep {
                 self.request(
                     *from,
                     *correlation,
-                    content_hash.unwrap_or_else(|| ContentHash::of(request)),
+                    content_hash.unwrap_or_else(|| ContentHash::of_request(request)),
                 );
             }
             Input::Response { conn, correlation, response } => {
                 self.response(
                     *conn,
                     *correlation,
-                    content_hash.unwrap_or_else(|| ContentHash::of(response)),
+                    content_hash.unwrap_or_else(|| ContentHash::of_response(response)),
                 );
             }
             Input::Wake
@@ -103,6 +104,11 @@ impl DigestStep {
             | Input::Call { .. }
             | Input::Identified { .. } => input.hash(self),
         }
+    }
+
+    /// Hashes an effect other than a message.
+    pub(super) fn effect(&mut self, effect: &Effect) {
+        effect.hash(self);
     }
 
     /// Hashes a sent or received request.
@@ -170,8 +176,19 @@ pub(super) struct ContentHash {
     second: u64,
 }
 
+/// The methods that are not generic are compiled in this crate, which is optimized for speed.
 impl ContentHash {
-    pub(super) fn of(content: &impl Hash) -> Self {
+    pub(super) const NONE: ContentHash = ContentHash { first: FIRST, second: SECOND };
+
+    pub(super) fn of_request(request: &Request) -> Self {
+        ContentHash::of(request)
+    }
+
+    pub(super) fn of_response(response: &Response) -> Self {
+        ContentHash::of(response)
+    }
+
+    fn of(content: &impl Hash) -> Self {
         let mut step = DigestStep::default();
         content.hash(&mut step);
         ContentHash { first: step.first, second: step.second }

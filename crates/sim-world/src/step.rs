@@ -6,7 +6,7 @@ use std::sync::Arc;
 use seedlog::event::Event as Noted;
 use seedlog::ids::{ConnId, CorrelationId};
 use seedlog::machine::{Effect, Effects, Input};
-use seedlog::message::Response;
+use seedlog::message::{Request, Response};
 use seedlog::time::{Duration, Instant};
 
 use super::connection::{ConnectionRef, Message, Side};
@@ -34,8 +34,12 @@ impl<N: Node> World<N> {
         self.self_checks = interval.map(|interval| interval - 1);
     }
 
-    fn content_hash(&self, content: &impl Hash) -> ContentHash {
-        if self.has_digest { ContentHash::of(content) } else { ContentHash::of(&()) }
+    fn request_hash(&self, request: &Request) -> ContentHash {
+        if self.has_digest { ContentHash::of_request(request) } else { ContentHash::NONE }
+    }
+
+    fn response_hash(&self, response: &Response) -> ContentHash {
+        if self.has_digest { ContentHash::of_response(response) } else { ContentHash::NONE }
     }
 
     /// Advances time to the next event and delivers it.
@@ -230,18 +234,18 @@ impl<N: Node> World<N> {
             let is_aside = is_aside || matches!(effect, Effect::Roll { .. });
             let is_message = matches!(effect, Effect::Send { .. } | Effect::Respond { .. });
             if self.has_digest && !is_aside && !is_message {
-                effect.hash(&mut step);
+                step.effect(&effect);
             }
             match effect {
                 Effect::Send { conn, correlation, request } => {
-                    let content_hash = self.content_hash(&request);
+                    let content_hash = self.request_hash(&request);
                     step.request(conn, correlation, content_hash);
                     self.send(process, conn, || {
                         Message::Request(correlation, request, content_hash)
                     });
                 }
                 Effect::Respond { to, correlation, response } => {
-                    let content_hash = self.content_hash(&response);
+                    let content_hash = self.response_hash(&response);
                     step.response(to, correlation, content_hash);
                     self.respond(process, to, correlation, response, content_hash);
                 }
@@ -296,7 +300,7 @@ impl<N: Node> World<N> {
         mut content_hash: ContentHash,
     ) {
         if self.resolve(process, &mut response) {
-            content_hash = self.content_hash(&response);
+            content_hash = self.response_hash(&response);
         }
         self.send(process, to, || Message::Response(correlation, response, content_hash));
     }

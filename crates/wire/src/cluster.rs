@@ -7,6 +7,7 @@ use kafka_protocol::messages::broker_registration_request::Listener;
 use kafka_protocol::messages::{
     alter_partition_request as requested, alter_partition_response as results,
 };
+use seedlog::collections::CollectTree as _;
 use seedlog::ids::{
     BrokerEpoch, Endpoint, LeaderEpoch, Listeners, LogPoint, NodeId, Offset, PartitionId, Uuid,
 };
@@ -119,7 +120,7 @@ impl Wire<wire::BrokerHeartbeatRequest> for BrokerHeartbeatRequest {
             metadata_offset: Offset(wire.current_metadata_offset),
             want_fence: wire.want_fence,
             want_shutdown: wire.want_shut_down,
-            logs: logs.collect(),
+            logs: logs.collect_tree(),
         }
     }
 }

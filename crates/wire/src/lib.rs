@@ -47,6 +47,7 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages as wire;
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
+use seedlog::collections::CompactSort as _;
 use seedlog::error::ErrorCode;
 use seedlog::message::fetch::FetchRequest;
 use seedlog::message::produce::{Acks, ProduceRequest};
@@ -438,7 +439,7 @@ pub fn decode_response(request: &Request, version: i16, mut frame: Bytes) -> Res
                     });
                     // Skip the sort if possible: a follower fetches thousands of partitions.
                     if !in_order {
-                        received.partitions.sort_by_key(|part| {
+                        received.partitions.compact_sort_by_key(|part| {
                             sent.partitions.iter().position(|sent| {
                                 sent.topic == part.topic && sent.partition == part.partition
                             })

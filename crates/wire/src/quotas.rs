@@ -7,6 +7,7 @@ use kafka_protocol::messages::alter_client_quotas_request::{EntryData as Altered
 use kafka_protocol::messages::alter_client_quotas_response::EntryData as AlterResult;
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
 use kafka_protocol::messages::describe_client_quotas_response::{EntryData, ValueData};
+use seedlog::collections::CollectTree as _;
 use seedlog::error::ErrorCode;
 use seedlog::message::quota::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, DescribeClientQuotasRequest,
@@ -34,7 +35,7 @@ macro_rules! entities {
                     let name = part.entity_name.map(|name| Wire::from_wire(name, version));
                     (Wire::from_wire(part.entity_type, version), name)
                 };
-                wire.into_iter().map(part).collect()
+                wire.into_iter().map(part).collect_tree()
             }
         }
     )*};

@@ -10,8 +10,8 @@ use seedlog_sim_live::{Setup, recording};
 
 use super::cli::{duration, number};
 use super::error::{CommandError, OptionError, ValueError};
-use super::page;
 use super::output::{CommandReport, Output};
+use super::page;
 use crate::run::{Verdict, shell_word};
 use crate::scenario::starter::read_scenario;
 

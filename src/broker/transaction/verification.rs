@@ -16,6 +16,7 @@ use crate::broker::node::Node;
 use crate::broker::partitions::Replicas;
 use crate::broker::retries::Retries;
 use crate::broker::transaction::{Connection, PeerRequest, Transactions, VerificationResult};
+use crate::collections::CollectTree as _;
 use crate::coordinator::{Requester, shard_of};
 use crate::defect::Defect;
 use crate::error::ErrorCode;
@@ -203,7 +204,7 @@ impl Verifications {
             }
             producer_error(error, pending.version)
         };
-        let results = pending.partitions.iter().map(|id| (*id, error_of(id))).collect();
+        let results = pending.partitions.iter().map(|id| (*id, error_of(id))).collect_tree();
         Some(VerificationResult { client: pending.client, request: pending.request, results })
     }
 
@@ -213,7 +214,7 @@ impl Verifications {
         let late = self.0.expire(now).into_iter();
         let expired = late.map(|Verification { client, request, partitions, .. }| {
             let ids = partitions.into_iter();
-            let results = ids.map(|id| (id, ErrorCode::NotEnoughReplicas)).collect();
+            let results = ids.map(|id| (id, ErrorCode::NotEnoughReplicas)).collect_tree();
             VerificationResult { client, request, results }
         });
         expired.collect()

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use crate::client::app::engine::{Command, Engine, Partition, Purpose, TurnOutput};
 use crate::client::app::processor::{Processor, digest};
 use crate::client::metadata::ObservedEpoch;
+use crate::collections::CompactSort as _;
 use crate::event::{ApplicationNote, RestoredNote};
 use crate::ids::{LeaderEpoch, Offset, TopicId, TopicName, TopicRef};
 use crate::message::fetch::Isolation;
@@ -294,7 +295,7 @@ impl<P: Processor> Engine<P> {
             return Vec::new();
         };
         let mut keys: Vec<&Bytes> = changed.iter().map(|(key, _)| key).collect();
-        keys.sort();
+        keys.compact_sort();
         keys.dedup();
         let state = self.partitions.get(partition).map(|state| &state.local);
         let record = |key: &Bytes| SendRecord {

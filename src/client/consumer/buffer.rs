@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use crate::collections::CompactSort as _;
 use crate::defect::{Defect, Defects};
 use crate::ids::{LeaderEpoch, Offset, ProducerId};
 use crate::message::fetch::{AbortedTransaction, Isolation};
@@ -178,7 +179,7 @@ impl Filter {
             Isolation::ReadCommitted => aborted.to_vec(),
             Isolation::ReadUncommitted => Vec::new(),
         };
-        pending.sort_by_key(|transaction| transaction.first_offset);
+        pending.compact_sort_by_key(|transaction| transaction.first_offset);
         let pending = pending.into();
         Filter { pending, active: BTreeSet::new(), defects: options.defects }
     }

@@ -9,6 +9,7 @@ use crate::client::consumer::fetcher::RequestTag;
 use crate::client::consumer::position::AssignedPartition;
 use crate::client::consumer::{Consumer, Group};
 use crate::client::errors::is_retriable;
+use crate::collections::CollectTree as _;
 use crate::error::ErrorCode;
 use crate::ids::{CallId, NodeId, TopicRef};
 use crate::machine::{Effect, Effects};
@@ -187,7 +188,7 @@ impl Consumer {
                 TopicRef::Name(name) if error.is_ok() => Some((name.clone(), *partition)),
                 TopicRef::Name(_) | TopicRef::Id(_) => None,
             })
-            .collect();
+            .collect_tree();
         first.positions.retain(|at| !done.contains(&(at.topic.clone(), at.partition)));
         if first.positions.is_empty() {
             return group.end_commit(ErrorCode::None, out);

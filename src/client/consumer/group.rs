@@ -12,6 +12,7 @@ use crate::client::consumer::membership::ownership::Ownership;
 use crate::client::consumer::membership::{Context, Membership, error_of};
 use crate::client::consumer::{Consumer, GroupSetup};
 use crate::client::coordinator::{Coordinator, Reach, is_coordinator_error};
+use crate::collections::CompactSort as _;
 use crate::error::ErrorCode;
 use crate::ids::{CallId, NodeId, TopicName};
 use crate::machine::{Effect, Effects};
@@ -118,7 +119,7 @@ impl Consumer {
         topics: &[TopicName],
     ) -> Result<(), ErrorCode> {
         let mut topics = topics.to_vec();
-        topics.sort();
+        topics.compact_sort();
         topics.dedup();
         let assigned = !self.slots.is_empty();
         let auto_at = now + self.setup.config.auto_commit_interval;

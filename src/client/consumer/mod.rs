@@ -42,6 +42,7 @@ use crate::client::consumer::position::{AssignedPartition, Position, State};
 use crate::client::consumer::sessions::Session;
 use crate::client::metadata::ObservedEpoch;
 use crate::client::network::{Network, NetworkConfig, NetworkEvent};
+use crate::collections::CompactSort as _;
 use crate::config::ConsumerConfig;
 use crate::defect::Defects;
 use crate::error::ErrorCode;
@@ -234,7 +235,7 @@ impl Consumer {
             group.auto_at = now + self.setup.config.auto_commit_interval;
         }
         let mut sorted: Vec<(TopicName, i32)> = partitions.to_vec();
-        sorted.sort();
+        sorted.compact_sort();
         sorted.dedup();
         self.set_partitions(&sorted);
         Ok(())

@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use crate::channel::FetchSessionHandler;
 use crate::client::consumer::Consumer;
 use crate::client::consumer::position::Position;
+use crate::collections::CollectTree as _;
 use crate::ids::{NodeId, TopicRef};
 use crate::machine::Effects;
 use crate::message::fetch::{FetchPartition, FetchResponse, FetchSession, FetchedPartition};
@@ -124,7 +125,7 @@ impl Consumer {
     ) {
         let mut session = self.sessions.remove(&node).expect("the session is open");
         let mut named: BTreeMap<Key, _> =
-            response.partitions.iter().map(|it| (it.key(), it)).collect();
+            response.partitions.iter().map(|it| (it.key(), it)).collect_tree();
         let mut requested = of.iter();
         let mut idle = Vec::new();
         session.active.retain(|key| {

@@ -8,6 +8,7 @@ use super::groups::{Groups, Kind};
 use super::record::{OffsetValue, Partitions, Record};
 use super::response::Producer;
 use super::{Author, Step};
+use crate::collections::CollectTree as _;
 use crate::coordinator::{ClientRequest, Requester};
 use crate::defect::Defect;
 use crate::error::ErrorCode;
@@ -187,7 +188,7 @@ fn found(image: &Image, partitions: &[CommittedPartition]) -> Partitions {
         let (topic, _) = existing(image, &entry.topic, entry.partition).ok()?;
         Some((topic, entry.partition))
     });
-    found.collect()
+    found.collect_tree()
 }
 
 /// Returns the id and name of the topic, if it exists and has this partition.

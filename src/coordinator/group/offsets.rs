@@ -4,6 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::collections::CollectTree as _;
 use crate::defect::{Defect, Defects};
 use crate::ids::{LeaderEpoch, Offset, ProducerId, TopicId, TopicName};
 use crate::metadata::Image;
@@ -64,8 +65,8 @@ impl Offsets {
     pub(super) fn of_deleted(&self, image: &Image) -> BTreeSet<Partition> {
         let all = || self.committed.iter().chain(self.pending.values().flatten());
         let is_of = |(partition, commit): &(&Partition, &Commit)| commit.is_of(&partition.0, image);
-        let living: BTreeSet<&Partition> = all().filter(is_of).map(|(key, _)| key).collect();
-        all().map(|(key, _)| key).filter(|key| !living.contains(key)).cloned().collect()
+        let living: BTreeSet<&Partition> = all().filter(is_of).map(|(key, _)| key).collect_tree();
+        all().map(|(key, _)| key).filter(|key| !living.contains(key)).cloned().collect_tree()
     }
 
     pub(super) fn commit(&mut self, partition: Partition, commit: Commit) {

@@ -9,6 +9,7 @@ use super::groups::{Group, Groups, Kind};
 use super::offsets::Partition;
 use super::record::Record;
 use super::{Author, Step};
+use crate::collections::CollectTree as _;
 use crate::coordinator::ClientRequest;
 use crate::error::ErrorCode;
 use crate::ids::TopicRef;
@@ -76,7 +77,7 @@ impl Groups {
             return ErrorCode::NonEmptyGroup;
         }
         let staged = group.offsets.pending.values().flat_map(|staged| staged.keys());
-        let partitions: BTreeSet<_> = group.offsets.committed.keys().chain(staged).collect();
+        let partitions: BTreeSet<_> = group.offsets.committed.keys().chain(staged).collect_tree();
         let mut records: Vec<_> =
             partitions.into_iter().map(|partition| tombstone(name, partition)).collect();
         records.extend(group_tombstones(name, group));

@@ -34,6 +34,7 @@ pub use entry::Entry;
 pub use markers::{MarkerKey, MarkerOutcome, PendingMarker};
 pub use pending::Transition;
 
+use crate::collections::CompactSort as _;
 use crate::coordinator::transaction::decide::DecisionContext;
 use crate::coordinator::transaction::markers::Markers;
 use crate::coordinator::transaction::pending::Pending;
@@ -197,7 +198,7 @@ impl Coordinator for TransactionCoordinator {
             .filter(|(_, pending)| done(pending))
             .map(|(id, pending)| (pending.offset, Arc::clone(id)))
             .collect();
-        ready.sort();
+        ready.compact_sort();
         for (_, id) in ready {
             self.settle(ctx, journal, &id, out);
         }

@@ -4,6 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::collections::CollectTree as _;
 use crate::error::ErrorCode;
 use crate::ids::{BrokerEpoch, ProducerId, TopicId};
 use crate::message::access::{
@@ -108,7 +109,7 @@ fn brokers(request: &Request, error: ErrorCode) -> Option<Response> {
     if let Request::AlterUserScramCredentials(request) = request {
         let users = request.deletions.iter().map(|(user, _)| user);
         let users = users.chain(request.upsertions.iter().map(|upsertion| &upsertion.user));
-        let users: BTreeSet<&Arc<str>> = users.collect();
+        let users: BTreeSet<&Arc<str>> = users.collect_tree();
         let users = users.into_iter().map(|user| (user.clone(), error, None)).collect();
         let response = AlterUserScramCredentialsResponse { users };
         return Some(Response::AlterUserScramCredentials(response));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::event::{GroupMemberNote, GroupNote, OffsetNote};
 use seedlog::ids::{LeaderEpoch, Offset};
 use seedlog::message::commit::Committer;
@@ -62,13 +63,17 @@ impl KnownGroup {
                 old.and_then(|old| old.get(partition)).map_or(new, kept)
             };
             let held = held.map(|partition| (partition.clone(), since(partition)));
-            (Arc::clone(&member.member), held.collect())
+            (Arc::clone(&member.member), held.collect_tree())
         });
         let joined = note.members.iter().map(|member| {
             let old = before.and_then(|known| known.joined.get(&member.member));
             (Arc::clone(&member.member), old.copied().unwrap_or((member.epoch, event)))
         });
-        KnownGroup { note: Arc::clone(note), since: since.collect(), joined: joined.collect() }
+        KnownGroup {
+            note: Arc::clone(note),
+            since: since.collect_tree(),
+            joined: joined.collect_tree(),
+        }
     }
 
     /// Returns whether the group no longer exists under a coordinator. A new coordinator first

@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
+use seedlog::collections::CollectTree as _;
 use seedlog::config::IsolationLevel;
 use seedlog::event::{TransactionNote, TransactionState};
 use seedlog::ids::{
@@ -407,7 +408,7 @@ impl Checkers {
                     let data = seedlog::coordinator::kind_of(&self.image, id).is_none();
                     data.then_some(id)
                 };
-                let partitions = note.partitions.iter().filter_map(id).collect();
+                let partitions = note.partitions.iter().filter_map(id).collect_tree();
                 partial.decided((note.producer_id, note.offset), partitions);
             }
         }

@@ -13,6 +13,7 @@ use apache_avro::writer::datum::GenericDatumWriter;
 use apache_avro::{Schema, from_value};
 use bytes::Bytes;
 use seedlog::client::app::format::{Codec, Malformed};
+use seedlog::collections::CollectTree as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -71,7 +72,7 @@ impl<T: Described> Avro<T> {
             }
         };
         let (reader, schema) = parse(T::SCHEMA);
-        let mut schemas: BTreeMap<_, _> = T::OLDER.iter().map(|text| parse(text)).collect();
+        let mut schemas: BTreeMap<_, _> = T::OLDER.iter().map(|text| parse(text)).collect_tree();
         schemas.insert(reader, schema);
         Avro { reader, schemas, values: PhantomData }
     }

@@ -17,7 +17,6 @@ use crate::cluster::compression::{Compressing, compress, decompress};
 use crate::cluster::fuzz::Operator;
 
 /// The state machine of a process. The variants are boxed to keep the process table small.
-#[derive(Clone)]
 pub enum Process {
     Broker(Box<Broker>),
     Controller(Box<Controller>),
@@ -26,6 +25,21 @@ pub enum Process {
     Admin(Box<Operator>),
     /// An application, or the store that applications use.
     App(Box<dyn HostedApp>),
+}
+
+/// A derived method would be compiled in each crate that forks a run.
+impl Clone for Process {
+    #[inline(never)]
+    fn clone(&self) -> Self {
+        match self {
+            Process::Broker(broker) => Process::Broker(broker.clone()),
+            Process::Controller(controller) => Process::Controller(controller.clone()),
+            Process::Producer(producer) => Process::Producer(producer.clone()),
+            Process::Consumer(consumer) => Process::Consumer(consumer.clone()),
+            Process::Admin(admin) => Process::Admin(admin.clone()),
+            Process::App(application) => Process::App(application.clone()),
+        }
+    }
 }
 
 /// The configuration of a process.

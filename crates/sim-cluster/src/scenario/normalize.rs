@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::config::{BrokerConfig, ControllerConfig};
 
 use super::catalog::{Class, Section, librdkafka_name};
@@ -82,7 +83,7 @@ impl Normalizer<'_> {
         let Some(value) = self.text.root.at(path) else { return Ok(Settings::new()) };
         let mut given = Table::of(self.text, prefix.clone(), value)?.settings();
         // Of two names for one setting, the later one applies.
-        given.sort();
+        given.compact_sort();
         let mut settings = Settings::new();
         let is_server = section >= Section::Topic;
         for (location, name, value) in given {
@@ -117,7 +118,7 @@ impl Normalizer<'_> {
         let Some(table) = self.text.root.at_mut(path) else { return };
         let entry =
             |(name, (location, value))| (name, Value { kind: Kind::Text(value), place: location });
-        table.kind = Kind::Table(settings.into_iter().map(entry).collect());
+        table.kind = Kind::Table(settings.into_iter().map(entry).collect_tree());
     }
 
     fn warn(&mut self, location: Location, key: &str, message: &str) {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use seedlog_sim_world::value::{Range, Ratio, Span, UNITS, parse_duration, print_duration};
 
 use super::text::{Error, Kind, Location, Text, Value};
+use seedlog::collections::CollectTree as _;
 pub use seedlog::config::suggestion;
 use seedlog::ids::TopicName;
 use seedlog::time::Duration;
@@ -35,7 +36,7 @@ impl<'t> Table<'t> {
             let message = format!("expected a table, found {}", value.kind.name());
             return Err(text.error(value.place, &path, message, "write it as a [table]"));
         };
-        let entries = table.iter().map(|(key, value)| (key.as_str(), value)).collect();
+        let entries = table.iter().map(|(key, value)| (key.as_str(), value)).collect_tree();
         Ok(Table { text, path, location: value.place, entries, known: Vec::new() })
     }
 

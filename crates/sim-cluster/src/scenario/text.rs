@@ -9,6 +9,8 @@ use std::sync::{Arc, OnceLock};
 
 use toml::de::{DeTable, DeValue};
 
+use seedlog::collections::CollectTree as _;
+
 use super::alias::{self, ALIASES, Alias};
 
 /// Where a value comes from.
@@ -305,7 +307,7 @@ fn table_value(table: &DeTable<'_>, lines: &Lines, location: Location) -> Value 
         let location = Location::Line(lines.line(key.span().start));
         (key.get_ref().to_string(), value_of(value.get_ref(), lines, location))
     });
-    Value { kind: Kind::Table(entries.collect()), place: location }
+    Value { kind: Kind::Table(entries.collect_tree()), place: location }
 }
 
 fn value_of(value: &DeValue<'_>, lines: &Lines, location: Location) -> Value {
@@ -385,7 +387,7 @@ pub(super) fn relocate(value: Value, location: Location) -> Value {
             Kind::Array(items.into_iter().map(|item| relocate(item, location)).collect())
         }
         Kind::Table(table) => Kind::Table(
-            table.into_iter().map(|(key, item)| (key, relocate(item, location))).collect(),
+            table.into_iter().map(|(key, item)| (key, relocate(item, location))).collect_tree(),
         ),
         kind @ (Kind::Text(_) | Kind::Integer(_) | Kind::Boolean(_) | Kind::Other(_)) => kind,
     };

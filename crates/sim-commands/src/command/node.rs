@@ -197,8 +197,8 @@ mod tests {
 
     /// Replays a broker that starts with the given disk contents and was recorded as halting.
     fn started(disk: Survived) -> Incarnation {
-        let released = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("../recording/tests/released/broker-1.rec");
+        let released =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../recording/tests/released/broker-1.rec");
         let mut replay = Replay::open(&released).expect("the recording is valid");
         let mut start = replay
             .start()

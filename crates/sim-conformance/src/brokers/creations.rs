@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use seedlog::collections::CompactSort as _;
 use seedlog::ids::{TopicName, TopicRef, topic_name_fault};
 use seedlog::machine::Effect;
 use seedlog::message::Request;
@@ -48,7 +49,7 @@ impl Creations {
 fn creates(request: &Request, topic: &CreatableTopic) -> bool {
     let Request::CreateTopics(request) = request else { return false };
     let mut topics = request.topics.clone();
-    topics.iter_mut().for_each(|topic| topic.configs.sort());
+    topics.iter_mut().for_each(|topic| topic.configs.compact_sort());
     !request.validate_only && topics == std::slice::from_ref(topic)
 }
 

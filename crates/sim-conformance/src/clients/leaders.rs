@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use seedlog::collections::CompactSort as _;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{ConnId, LeaderEpoch, NodeId, TopicId, TopicName, TopicRef};
 use seedlog::message::metadata::{MetadataRequest, MetadataResponse, TopicInfo};
@@ -172,7 +173,7 @@ impl Leaders {
             },
         );
         let mut listed: Vec<_> = info.partitions.iter().collect();
-        listed.sort_by_key(|it| it.partition);
+        listed.compact_sort_by_key(|it| it.partition);
         for (led, info) in topic.partitions.iter_mut().zip(listed) {
             if info.leader_epoch >= led.epoch {
                 led.epoch = info.leader_epoch;

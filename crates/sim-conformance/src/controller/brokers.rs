@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::controller::Controller;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{BrokerEpoch, NodeId, Offset, ProducerId};
@@ -46,7 +47,7 @@ impl Sessions {
         Sessions(
             unfenced
                 .map(|(node, broker)| (*node, BrokerSession::new(broker.epoch, step)))
-                .collect(),
+                .collect_tree(),
         )
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::CompactSort as _;
 use seedlog::ids::TopicId;
 
 use super::model::Partitions;
@@ -33,7 +34,7 @@ pub fn mismatch(
         return Some("assigns a member a topic that it does not subscribe to");
     }
     if assignor == "range" {
-        shares.sort_by_key(|share| share.sort_key);
+        shares.compact_sort_by_key(|share| share.sort_key);
         let is_right = topics.keys().all(|topic| is_in_ranges(*topic, shares));
         return (!is_right).then_some("does not consist of equal ranges");
     }

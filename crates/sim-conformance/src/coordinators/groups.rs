@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::coordinator::group::GroupCoordinator;
 use seedlog::coordinator::group::view::{CoordinatorView, Timer, Waiting};
 use seedlog::coordinator::{Coordinator as _, Requester};
@@ -170,7 +171,7 @@ fn check_prediction(
     let concerns_all = is_woken || assigns || !markers.is_empty();
     let all = before.groups.keys().chain(after.groups.keys()).chain(named.iter().copied());
     let mut writes = false;
-    for name in all.collect::<BTreeSet<_>>() {
+    for name in all.collect_tree::<BTreeSet<_>>() {
         let served = served.filter(|_| named.contains(&name));
         if !concerns_all && served.is_none() && before.groups.get(name) == after.groups.get(name) {
             continue;

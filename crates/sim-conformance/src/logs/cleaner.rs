@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use seedlog::collections::CollectTree as _;
 use seedlog::config::{CleanupPolicy, TopicConfig};
 use seedlog::ids::{LeaderEpoch, Offset};
 use seedlog::log::Log;
@@ -165,7 +166,7 @@ fn find_mismatch(
     let all: Vec<Vec<Record>> =
         old.iter().map(|it| if counts(it) { records_of(it) } else { Vec::new() }).collect();
     let newest: BTreeMap<&Bytes, Offset> =
-        all.iter().flatten().filter_map(|it| Some((it.key.as_ref()?, it.offset))).collect();
+        all.iter().flatten().filter_map(|it| Some((it.key.as_ref()?, it.offset))).collect_tree();
     let mut new = new.iter().peekable();
     let (_, invalid) = old.iter().enumerate().find(|(number, batch)| {
         let header = &batch.header;

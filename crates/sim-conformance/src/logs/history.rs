@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use seedlog::collections::CollectTree as _;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{LogPoint, Offset};
 use seedlog::log::{Epochs, Log, decode_offset};
@@ -133,9 +134,10 @@ impl History {
             }
             Effect::Flush { upto: end, .. } => self.flush_requested = Some(end.offset),
             Effect::Rewrite { .. } => {
-                let kept: BTreeSet<Offset> = replica.log().batches().map(|it| it.base).collect();
+                let kept: BTreeSet<Offset> =
+                    replica.log().batches().map(|it| it.base).collect_tree();
                 let bases = self.batches.iter().map(|it| it.base);
-                self.removed = bases.filter(|base| !kept.contains(base)).collect();
+                self.removed = bases.filter(|base| !kept.contains(base)).collect_tree();
                 self.compacted = self.compacted.max(replica.log().end_offset());
                 self.has_gaps = true;
             }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use seedlog::collections::CollectTree as _;
 use seedlog::ids::{LeaderEpoch, LogPoint, Offset};
 use seedlog::log::{Epochs, Log, Producer, Producers, decode_offset};
 use seedlog::machine::{Effect, Effects, FileKey, Survived, SurvivedLog};
@@ -61,7 +62,7 @@ impl Image {
         let id = probe.replica.log().id();
         let keys = [FileKey::LeaderEpochs(id), FileKey::Producers(id), FileKey::LogStart(id)];
         let files = keys.into_iter().filter_map(|key| Some((key, probe.disk.file(key)?.clone())));
-        Image::new(files.collect(), stored)
+        Image::new(files.collect_tree(), stored)
     }
 
     pub fn new(files: BTreeMap<FileKey, Bytes>, stored: &[Stored]) -> Self {

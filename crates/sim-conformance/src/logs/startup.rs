@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use seedlog::collections::CollectTree as _;
 use seedlog::ids::{LogId, Offset};
 use seedlog::log::{BatchMeta, Epochs};
 use seedlog::machine::FileKey;
@@ -21,7 +22,7 @@ impl StartupCheckpoints {
         let epochs = |log| Some((log, Epochs::decode(disk.file(FileKey::LeaderEpochs(log))?)?));
         StartupCheckpoints {
             high_watermarks: disk.file(FileKey::HighWatermarks).cloned().unwrap_or_default(),
-            epochs: disk.logs().filter_map(|(log, _)| epochs(log)).collect(),
+            epochs: disk.logs().filter_map(|(log, _)| epochs(log)).collect_tree(),
         }
     }
 

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::event::Event;
 use seedlog::ids::{NodeId, Offset, QuorumEpoch};
 use seedlog::machine::{FileKey, Input};
@@ -48,7 +49,7 @@ impl Leading {
             epoch_start,
             voters: voters.filter(|key| key.node != at.raft.key().node).collect(),
             replicas: BTreeMap::new(),
-            begin_epoch_at: at.others().map(|node| (node, at.now())).collect(),
+            begin_epoch_at: at.others().map(|node| (node, at.now())).collect_tree(),
             is_ambiguous: false,
         }
     }
@@ -63,7 +64,7 @@ impl Leading {
 
     pub fn successors(&self) -> Vec<ReplicaKey> {
         let mut successors = self.voters.clone();
-        successors.sort_by_key(|voter| Reverse(self.end_of(voter)));
+        successors.compact_sort_by_key(|voter| Reverse(self.end_of(voter)));
         successors
     }
 

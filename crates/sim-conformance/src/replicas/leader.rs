@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use seedlog::broker::Broker;
+use seedlog::collections::CollectTree as _;
 use seedlog::event::IsrView;
 use seedlog::ids::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
 use seedlog::machine::Effect;
@@ -76,7 +77,7 @@ impl Leadership {
             epoch: replica.leader_epoch(),
             high_watermark: replica.high_watermark(),
             isr: None,
-            followers: others.map(|node| (*node, Follower::new(now, true))).collect(),
+            followers: others.map(|node| (*node, Follower::new(now, true))).collect_tree(),
             proposal: None,
             settled: now,
         }

@@ -6,6 +6,8 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::CollectTree as _;
+
 use super::{
     Change, Content, Shape, Stability, count_set, is_unset, number, text, text_as, values,
 };
@@ -226,7 +228,7 @@ impl Content {
                 });
                 stable.map(|(path, field)| format!("{path}={}", text_as(field, input, 0))).collect()
             };
-            outputs.iter().map(project).collect::<BTreeSet<Vec<String>>>().len()
+            outputs.iter().map(project).collect_tree::<BTreeSet<Vec<String>>>().len()
         };
         let expected = normal.trace().fields_in(destination);
         let found = actual.trace().fields_in(destination);

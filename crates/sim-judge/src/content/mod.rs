@@ -9,6 +9,7 @@ mod tables;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::ids::TopicName;
 use seedlog::time::Instant;
 use seedlog_catalog::text::shell_word;
@@ -112,7 +113,7 @@ fn values<'a>(outputs: &[&'a Fields], input: usize, base: usize) -> BTreeMap<&'a
     for (path, field) in outputs.iter().copied().flatten() {
         all.entry(path).or_default().push(text_as(field, input, base));
     }
-    all.values_mut().for_each(|values| values.sort());
+    all.values_mut().for_each(|values| values.compact_sort());
     all
 }
 
@@ -211,7 +212,7 @@ impl Shape {
         history: &'a History,
         topic: &'a str,
     ) -> BTreeMap<String, &'a Update> {
-        history.updates_in(topic).map(|update| (self.key_of(&update.fields), update)).collect()
+        history.updates_in(topic).map(|update| (self.key_of(&update.fields), update)).collect_tree()
     }
 
     fn of_updates(runs: [&History; 2], topic: &str) -> Result<Shape, Incomparable> {
@@ -448,7 +449,7 @@ impl Content {
                 && !self.is_ignored(path)
         });
         // The value says more than the key or a header.
-        paths.sort_by_key(|path| !path.starts_with("value"));
+        paths.compact_sort_by_key(|path| !path.starts_with("value"));
         paths
     }
 
@@ -492,7 +493,7 @@ impl Content {
         let none = Fields::new();
         for (topic, shape) in &self.without_tokens {
             let both = [base, history].map(|run| shape.last_values(run, topic));
-            for key in both.iter().flat_map(BTreeMap::keys).collect::<BTreeSet<&String>>() {
+            for key in both.iter().flat_map(BTreeMap::keys).collect_tree::<BTreeSet<&String>>() {
                 let fields =
                     both.each_ref().map(|all| all.get(key).map_or(&none, |update| &*update.fields));
                 let mut paths = self.differences(shape, fields, Stability::Stateful, text);

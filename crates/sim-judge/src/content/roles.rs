@@ -1,5 +1,7 @@
 //! Adds the role of each field of an output to the model.
 
+use seedlog::collections::CollectTree as _;
+
 use super::{Content, Shape, Stability};
 use crate::history::Destination;
 use crate::model::{Choice, FieldRole, Model};
@@ -38,7 +40,7 @@ impl Content {
                 .fields
                 .keys()
                 .map(|path| (path.clone(), self.field_role(destination, shape, path)));
-            model.fields.insert(destination.clone(), roles.collect());
+            model.fields.insert(destination.clone(), roles.collect_tree());
         }
     }
 }

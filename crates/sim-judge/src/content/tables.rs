@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
+
 use super::{Change, Content, Stability, has_time, number, text};
 use crate::call::TableName;
 use crate::fields::{field_name, without_indexes};
@@ -74,7 +76,7 @@ impl TableShape {
                 columns.entry(without_indexes(path)).or_default().push(cell);
             }
         }
-        columns.values_mut().for_each(|cells| cells.sort());
+        columns.values_mut().for_each(|cells| cells.compact_sort());
         columns
     }
 
@@ -87,7 +89,7 @@ impl TableShape {
         let halfway =
             shape.columns(runs[1].tables_after_first_pass().get(name).map(|table| &**table));
         let tokens: BTreeSet<String> =
-            table.rows.iter().flat_map(|row| &row.inputs).map(|input| token(*input)).collect();
+            table.rows.iter().flat_map(|row| &row.inputs).map(|input| token(*input)).collect_tree();
         for (path, cells) in shape.columns(Some(table)) {
             if other.get(&path).is_some_and(|others| nulls(others) == nulls(&cells)) {
                 shape.stable_nulls.insert(path.clone());
@@ -129,7 +131,8 @@ impl TableShape {
             Role::Emptied | Role::Transient | Role::Lock | Role::Prepared => false,
         });
         let shape = |name, role| TableShape::new(runs, name, role == Role::Sink);
-        kept.filter_map(|(name, choice)| Some((name.clone(), shape(name, choice.role)?))).collect()
+        kept.filter_map(|(name, choice)| Some((name.clone(), shape(name, choice.role)?)))
+            .collect_tree()
     }
 }
 
@@ -144,7 +147,7 @@ fn sort_arrays(projection: &mut Projection<'_>) {
     }
     for items in arrays.into_values() {
         let mut sorted: Vec<&Field> = items.iter().map(|item| **item).collect();
-        sorted.sort();
+        sorted.compact_sort();
         items.into_iter().zip(sorted).for_each(|(item, field)| *item = field);
     }
 }
@@ -178,7 +181,7 @@ impl Content {
             };
             is_compared && !self.is_ignored(path)
         });
-        let mut projection = fields.map(|(path, field)| (path.as_str(), field)).collect();
+        let mut projection = fields.map(|(path, field)| (path.as_str(), field)).collect_tree();
         if row.inputs.len() > 1 {
             sort_arrays(&mut projection);
         }

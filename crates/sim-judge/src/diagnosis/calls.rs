@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
+
 use super::dependency::{is_command, outbox_removal};
 use super::race::Race;
 use super::timeline::{Fact, FactKind};
@@ -188,7 +190,7 @@ pub fn of(history: &History, input: Option<usize>) -> Vec<Fact> {
     let removal = input.and_then(|input| outbox_removal(history, input));
     let transactions = Vec::from_iter(calls.iter().chain(&removal).map(|call| call.transaction));
     let attributed = history.calls().iter().filter(|call| !call.inputs.is_empty());
-    let mut of_others: BTreeSet<u64> = attributed.map(|call| call.transaction).collect();
+    let mut of_others: BTreeSet<u64> = attributed.map(|call| call.transaction).collect_tree();
     of_others.retain(|transaction| input.is_some() && !transactions.contains(transaction));
     let mut latest = BTreeMap::new();
     calls.extend(history.calls_since_first_input().filter(|call| {
@@ -202,9 +204,9 @@ pub fn of(history: &History, input: Option<usize>) -> Vec<Fact> {
             && !of_others.contains(&call.transaction)
             && (is_related || call.failure.is_some())
     }));
-    calls.sort_by_key(|call| (call.transaction, call.at));
+    calls.compact_sort_by_key(|call| (call.transaction, call.at));
     let stores: BTreeSet<&str> =
-        calls.iter().filter_map(|call| Some(call.operation.product()?.name)).collect();
+        calls.iter().filter_map(|call| Some(call.operation.product()?.name)).collect_tree();
     let mut facts = Vec::new();
     let mut done = 0;
     let is_together =

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 
@@ -411,7 +412,7 @@ impl<'a> Evidence<'a> {
         let history = self.history;
         let normal = &self.baseline.history;
         let work = normal.calls().iter().filter(|call| !self.locks.is_used_by(call));
-        let operations: BTreeSet<&Operation> = work.map(|call| &call.operation).collect();
+        let operations: BTreeSet<&Operation> = work.map(|call| &call.operation).collect_tree();
         let mut operations = operations.into_iter().filter(|operation| {
             operation.protocol == Protocol::Store
                 && table.is_none_or(|table| operation.is_on_table(table))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::time::Instant;
 
 use super::{Fact, FactKind, calls, timeline};
@@ -27,10 +28,11 @@ impl<'a> Entity<'a> {
         others: &[&Call],
     ) -> Entity<'a> {
         let known = inputs.into_iter().filter(|input| *input < history.inputs().len());
-        let inputs: BTreeSet<usize> = known.flat_map(|input| history.entity_of(input)).collect();
+        let inputs: BTreeSet<usize> =
+            known.flat_map(|input| history.entity_of(input)).collect_tree();
         let own = inputs.iter().flat_map(|input| history.calls_of(*input));
         let transactions: BTreeSet<u64> =
-            own.chain(others.iter().copied()).map(|call| call.transaction).collect();
+            own.chain(others.iter().copied()).map(|call| call.transaction).collect_tree();
         let calls = history.calls().iter().filter(|call| {
             transactions.contains(&call.transaction)
                 && (!call.has_tokens()

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
+
 use super::entity::Entity;
 use super::invariant::destination_of;
 use super::symptoms::Symptoms;
@@ -28,7 +30,7 @@ fn copies(history: &History, input: usize) -> Entity<'_> {
         others.remove(&call.transaction);
     }
     entity.calls.retain(|call| !others.contains(&call.transaction));
-    entity.inputs = copies.collect();
+    entity.inputs = copies.collect_tree();
     entity
 }
 
@@ -58,7 +60,7 @@ pub fn diagnose_extra_success(
     let end = writes.chain(sends).chain(responses.map(|fact| fact.at)).max()?;
     let mut timeline = entity.timeline(end);
     timeline.extend(explanation.fact.clone());
-    timeline.sort_by_key(|fact| fact.at);
+    timeline.compact_sort_by_key(|fact| fact.at);
     let origin = Destination::Topic(history.inputs()[input].partition.topic.clone());
     let result = "more of these copies succeeded than do one after another";
     timeline.push(Fact::about(end, &origin, result.into(), true));

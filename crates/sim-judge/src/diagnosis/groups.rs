@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::CollectTree as _;
+
 use super::join;
 use crate::history::{History, Name};
 use crate::instance::Instance;
 
 fn committed_groups<'a>(history: &'a History, by: &Instance, topic: &str) -> BTreeSet<&'a Name> {
     let own = history.commits.iter().filter(|commit| commit.by == *by);
-    own.filter(|commit| *commit.of.topic == *topic).map(|commit| &commit.group).collect()
+    own.filter(|commit| *commit.of.topic == *topic).map(|commit| &commit.group).collect_tree()
 }
 
 /// Returns the groups of an instance, without those that commit only other topics.
@@ -18,7 +20,7 @@ fn possible_groups<'a>(history: &'a History, by: &Instance, topic: &str) -> BTre
         let mut commits = history.commits.iter().filter(|commit| commit.group == **group);
         commits.clone().next().is_none() || commits.any(|commit| *commit.of.topic == *topic)
     });
-    possible.chain(committed_groups(history, by, topic)).collect()
+    possible.chain(committed_groups(history, by, topic)).collect_tree()
 }
 
 /// Names the groups in which two instances of one process read a topic, if they share none.

@@ -1,5 +1,7 @@
 //! Explains the rows that violate an invariant.
 
+use seedlog::collections::CompactSort as _;
+
 use super::entity::Entity;
 use super::symptoms::Symptoms;
 use super::{Cause, Diagnosis, Evidence, Explanation, Fact};
@@ -49,7 +51,7 @@ impl<'a> Failure<'a> {
                 && call.committed <= Some(rows.at)
                 && invariant.guards(&destination_of(call))
         }));
-        writes.sort_by_key(|call| std::cmp::Reverse(call.committed));
+        writes.compact_sort_by_key(|call| std::cmp::Reverse(call.committed));
         // The first column usually identifies the row.
         let names_row = |call: &&Call| {
             call.sent
@@ -161,7 +163,7 @@ impl<'a> Failure<'a> {
         timeline.extend(rows.repaired_at.map(|at| {
             Fact::about(at, &destination, "the query no longer returned that row".into(), false)
         }));
-        timeline.sort_by_key(|fact| fact.at);
+        timeline.compact_sort_by_key(|fact| fact.at);
 
         let mut summary = format!("the invariant {name:?} does not hold{when}");
         if let Some(input) = input.filter(|_| history.steps.exist()) {

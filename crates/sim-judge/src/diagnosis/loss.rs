@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::error::ErrorCode;
 use seedlog::time::Instant;
 
@@ -260,7 +261,7 @@ impl<'a> Evidence<'a> {
         let written: BTreeSet<u64> = (history.batches.iter())
             .filter(|batch| !batch.has_tokens && history.logged(batch) == Logged::Readable)
             .map(|batch| batch.content)
-            .collect();
+            .collect_tree();
         let mut batches = history.batches.iter();
         let first = batches.find(|batch| {
             let may_have_output =

@@ -49,6 +49,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::time::Instant;
 pub use seedlog_catalog::cause::{Cause, Culprit, Software};
 use seedlog_catalog::stores::StoreKind;
@@ -407,7 +408,8 @@ pub(crate) fn timeline_of(history: &History, input: usize) -> Vec<Fact> {
 }
 
 fn join<T: Ord + ToString>(items: impl Iterator<Item = T>) -> String {
-    let names: BTreeSet<String> = BTreeSet::from_iter(items).iter().map(T::to_string).collect();
+    let names: BTreeSet<String> =
+        BTreeSet::from_iter(items).iter().map(T::to_string).collect_tree();
     Vec::from_iter(names).join(", ")
 }
 
@@ -636,7 +638,7 @@ impl<'a> Evidence<'a> {
             .filter(|event| matches!(event.kind, EventKind::Joined | EventKind::Left))
             .filter(|event| event.instance.process() == process)
             .map(|event| event.at)
-            .collect()
+            .collect_tree()
     }
 
     /// Returns the faults of an instance, or of all, with their times. Load is not among them.
@@ -654,7 +656,7 @@ impl<'a> Evidence<'a> {
             .iter()
             .filter(|event| event.is_stop())
             .map(|event| &event.instance)
-            .collect()
+            .collect_tree()
     }
 
     /// Returns when an instance was killed or exited.

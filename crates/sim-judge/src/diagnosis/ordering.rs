@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::CompactSort as _;
+
 use super::entity::Entity;
 use super::symptoms::Symptoms;
 use super::{Cause, Diagnosis, Evidence, Fact};
@@ -80,7 +82,7 @@ pub fn diagnose_race_without_faults(
     let summary = format!("without faults, {loss}");
     let mut timeline = entity.timeline(history.active);
     timeline.extend(explanation.fact.clone());
-    timeline.sort_by_key(|fact| fact.at);
+    timeline.compact_sort_by_key(|fact| fact.at);
     timeline.push(Fact::about(history.active, destination, loss, true));
     let diagnosis = Diagnosis::of_explanation(
         Violation::Claim(Kind::Lost),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use seedlog::collections::CompactSort as _;
 use seedlog::time::Instant;
 
 use super::entity::Entity;
@@ -75,7 +76,7 @@ fn first_race<'a>(
 ) -> Option<Race<'a>> {
     let mut others: Vec<&Call> =
         history.calls().iter().filter(|call| call.by != own[0].by && call.has_effect()).collect();
-    others.sort_by_key(|call| call.committed);
+    others.compact_sort_by_key(|call| call.committed);
     let longest = others.iter().filter_map(|call| Some(call.committed?.since(call.at))).max()?;
     own.iter().enumerate().find_map(|(index, &read)| {
         if !read.is_read() || read.operation.protocol != Protocol::Store {
@@ -183,7 +184,7 @@ impl<'a> Race<'a> {
                 text: "COMMIT".into(),
             }));
         }
-        requests.sort_by_key(|request| request.at);
+        requests.compact_sort_by_key(|request| request.at);
         Interleaving {
             handlers: calls.map(|calls| describe_handler(&calls)),
             requests,

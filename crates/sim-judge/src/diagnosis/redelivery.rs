@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::message::Api;
 use seedlog::time::Instant;
 
@@ -78,7 +79,7 @@ impl<'a> Evidence<'a> {
         let senders = history.batches_of(input).map(|batch| &batch.by);
         let callers = history.calls_of(input).filter(|call| call.has_effect()).map(|call| &call.by);
         let writers: BTreeSet<&Instance> =
-            senders.chain(callers).filter(|writer| writer.process() == process).collect();
+            senders.chain(callers).filter(|writer| writer.process() == process).collect_tree();
         let fetches: Vec<&Fetch> = (trace.fetches.iter())
             .filter(|fetch| fetch.by.process() == process)
             .filter(|fetch| writers.is_empty() || writers.contains(&fetch.by))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::ids::TopicName;
 use seedlog::time::Instant;
 
@@ -167,7 +168,7 @@ fn steps_of(history: &History, input: usize) -> Vec<Step<'_>> {
     for call in history.calls_of(input).filter(|call| call.has_effect()) {
         steps.push(Step::new(history, input, &call.by, call.at, Write::Call(&call.operation)));
     }
-    steps.sort_by_key(|step| step.at);
+    steps.compact_sort_by_key(|step| step.at);
     steps
 }
 
@@ -189,7 +190,8 @@ impl<'a> Evidence<'a> {
     pub(super) fn is_pipeline(&self, input: usize) -> bool {
         let normal = &self.baseline.history;
         let steps = steps_of(normal, self.normal_input(input));
-        let origins: BTreeSet<_> = steps.iter().map(|step| (step.process, step.origin)).collect();
+        let origins: BTreeSet<_> =
+            steps.iter().map(|step| (step.process, step.origin)).collect_tree();
         origins.len() > 1
             || steps.iter().filter_map(Step::output_topic).any(|topic| normal.is_read(topic))
     }
@@ -204,7 +206,8 @@ impl<'a> Evidence<'a> {
             let is_unfinished = match step.write {
                 Write::Record(topic) => {
                     let records = self.history.inputs()[input].outputs_in(topic);
-                    let contents: BTreeSet<u64> = records.map(|record| record.content).collect();
+                    let contents: BTreeSet<u64> =
+                        records.map(|record| record.content).collect_tree();
                     // One batch can have several of the outputs.
                     let is_last = steps[index + 1..].iter().all(|later| later.write != step.write);
                     missing.iter().any(|destination| step.writes_to(destination))

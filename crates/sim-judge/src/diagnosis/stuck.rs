@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::message::Api;
 use seedlog::time::Instant;
 
@@ -62,12 +63,12 @@ impl<'a> Evidence<'a> {
             return Some(relay);
         }
         let mut processes: BTreeSet<&str> =
-            self.history.events.iter().map(|event| event.instance.process()).collect();
+            self.history.events.iter().map(|event| event.instance.process()).collect_tree();
         if processes.len() > 1 {
             let clients = self.baseline.history.clients.iter();
             let readers =
                 clients.filter(|(_, client)| client.positions.contains_key(&hang.partition));
-            processes = readers.map(|(instance, _)| instance.process()).collect();
+            processes = readers.map(|(instance, _)| instance.process()).collect_tree();
         }
         processes.pop_first().filter(|_| processes.is_empty())
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use seedlog::collections::CompactSort as _;
 use seedlog::error::ErrorCode;
 use seedlog::message::Api;
 use seedlog::message::produce::Acks;
@@ -183,7 +184,7 @@ pub(super) fn in_order(facts: &[Fact]) -> Vec<Fact> {
             all.push(fact.clone());
         }
     }
-    all.sort_by_key(|fact| fact.at);
+    all.compact_sort_by_key(|fact| fact.at);
     all
 }
 

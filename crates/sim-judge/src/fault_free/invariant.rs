@@ -1,5 +1,7 @@
 //! Finds an invariant that is violated without any fault.
 
+use seedlog::collections::CompactSort as _;
+
 use super::Failure;
 use super::check::has_worked;
 use crate::diagnosis::diagnose_invariant;
@@ -26,7 +28,7 @@ fn violation<'a>(run: &'a Finished, runs: &[Finished]) -> Option<&'a BadRows> {
 
 pub(super) fn find<'a>(runs: &'a [Finished], scope: &Scope) -> Option<Failure<'a>> {
     let mut failures = Vec::from_iter(runs.iter().filter(|run| violation(run, runs).is_some()));
-    failures.sort_by_key(|run| run.history.inputs().len());
+    failures.compact_sort_by_key(|run| run.history.inputs().len());
     let run = failures.first()?;
     let mut diagnosis = diagnose_invariant(scope, &run.history, violation(run, runs)?);
     diagnosis.summary.insert_str(0, "without faults, ");

@@ -1,5 +1,7 @@
 //! Finds an input that a race with a commit or with another input has lost without any fault.
 
+use seedlog::collections::CompactSort as _;
+
 use super::Failure;
 use crate::claim::Kind;
 use crate::diagnosis::{Delivered, Diagnosis, diagnose_race_without_faults};
@@ -47,7 +49,7 @@ pub(super) fn find<'a>(
     Kind::Lost.bound(&scope.claims).filter(|bound| *bound == 0)?;
     let settled = runs.iter().filter(|run| run.end == End::Settled);
     let mut failures = Vec::from_iter(settled.filter(|run| loss(run, runs, scope).is_some()));
-    failures.sort_by_key(|run| !has_waited(run));
+    failures.compact_sort_by_key(|run| !has_waited(run));
     let first = failures.first().filter(|run| has_waited(run))?;
     Some(Failure { diagnosis: loss(first, runs, scope)?, runs: failures })
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use seedlog::collections::CompactSort as _;
 use seedlog::time::Instant;
 
 use super::Failure;
@@ -149,7 +150,7 @@ impl Tail<'_> {
         let cause = if member.is_some() { Cause::IdleMember } else { Cause::Unknown };
         let mut diagnosis = diagnose(history, &self.inputs, kind, cause, &result, scope)?;
         diagnosis.timeline.extend(member);
-        diagnosis.timeline.sort_by_key(|fact| fact.at);
+        diagnosis.timeline.compact_sort_by_key(|fact| fact.at);
         Some(diagnosis)
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::time::Instant;
 use serde::{Deserialize, Serialize};
 
@@ -70,7 +71,7 @@ impl Evaluations {
     /// Keeps the results so far as those before the first input.
     pub fn record_start(&mut self) {
         let empty = self.samples.keys().copied().filter(|probe| !self.has_value(*probe));
-        self.start = StartCheck { seen: self.seen.clone(), empty_probes: empty.collect() };
+        self.start = StartCheck { seen: self.seen.clone(), empty_probes: empty.collect_tree() };
     }
 
     /// Adds the data that the queries have found in another trial.

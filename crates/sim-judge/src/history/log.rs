@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::time::Instant;
 use serde::{Deserialize, Serialize};
 
@@ -216,7 +217,7 @@ impl History {
             let changes = tables.iter().map(|(name, table)| {
                 (name.clone(), TableChange::between(journal.last_rows(name), table))
             });
-            let observation = Observation::TablesRead { at, tables: changes.collect() };
+            let observation = Observation::TablesRead { at, tables: changes.collect_tree() };
             journal.observations.push(observation);
             journal.last_read = tables.clone();
         }

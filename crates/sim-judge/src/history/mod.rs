@@ -26,6 +26,7 @@ use std::ops::{Deref, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::error::ErrorCode;
 use seedlog::ids::TopicName;
 use seedlog::message::Api;
@@ -623,7 +624,7 @@ impl History {
         (self.calls.iter())
             .filter(|call| call.returned.first().is_some_and(|input| call.has_polled(*input)))
             .map(|call| &call.operation)
-            .collect()
+            .collect_tree()
     }
 
     pub fn is_polled(&self, table: &str) -> bool {

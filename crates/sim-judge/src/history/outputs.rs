@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::time::Instant;
 
 use super::{Destination, Field, History, Name, Record, Row, Rows, Table, Tables};
@@ -66,7 +67,7 @@ impl History {
         self.follow_ids(now);
         self.keep_expired_rows(&mut tables, now);
         let mut has_changed = self.is_fixed && tables != self.tables;
-        let names: BTreeSet<Name> = tables.keys().chain(self.tables.keys()).cloned().collect();
+        let names: BTreeSet<Name> = tables.keys().chain(self.tables.keys()).cloned().collect_tree();
         for name in names {
             let table = tables.get(&name).cloned().unwrap_or_default();
             has_changed |= self.set_table(&Destination::Table(name), &table, now);
@@ -87,13 +88,13 @@ impl History {
                 continue;
             }
             let table = tables.entry(name.clone()).or_insert_with(|| old.clone());
-            let keys: BTreeSet<_> = table.rows.iter().map(|row| key_of(old, row)).collect();
+            let keys: BTreeSet<_> = table.rows.iter().map(|row| key_of(old, row)).collect_tree();
             expired.retain(|row| !keys.contains(&key_of(old, row)));
             if !expired.is_empty() {
                 let table = Arc::make_mut(table);
                 table.key.clone_from(&old.key);
                 table.rows.extend(expired.into_iter().cloned());
-                table.rows.sort();
+                table.rows.compact_sort();
             }
         }
     }

@@ -12,6 +12,7 @@ mod transient;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
 
+use seedlog::collections::CollectTree as _;
 use seedlog::ids::TopicName;
 
 pub use self::tables::{Role, Roles, sinks};
@@ -93,7 +94,7 @@ impl Model {
         let topics = names
             .into_iter()
             .map(|name| (name.clone(), topics::role_of(runs, count, scope, &competition, name)))
-            .collect();
+            .collect_tree();
         let mut tables = tables::of(runs[1]);
         let mut latest = BTreeMap::new();
         for (name, choice) in &mut tables {
@@ -134,7 +135,7 @@ impl Model {
     /// Returns the destinations that all claims are about. A table that keeps tokens in only one
     /// run is among them, so that the difference is noticed.
     pub fn outputs(&self, runs: [&History; 2], scope: &Scope) -> BTreeSet<Destination> {
-        let mut outputs: BTreeSet<Destination> = runs.into_iter().flat_map(sinks).collect();
+        let mut outputs: BTreeSet<Destination> = runs.into_iter().flat_map(sinks).collect_tree();
         outputs.retain(|destination| !scope.waives_output(destination));
         outputs.extend(scope.named.iter().cloned());
         outputs.extend(self.topics_with(TopicRole::Output));

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::CollectTree as _;
+
 use super::{Choice, transient};
 use crate::call::{Access, Protocol, TableName};
 use crate::history::{Destination, History, Name, Tables};
@@ -97,7 +99,7 @@ pub fn of(history: &History) -> Roles {
         names.extend(changed.map(|(name, _)| name));
     }
     let writes = history.calls_since_first_input().filter(|call| call.has_effect());
-    for operation in writes.map(|call| &call.operation).collect::<BTreeSet<_>>() {
+    for operation in writes.map(|call| &call.operation).collect_tree::<BTreeSet<_>>() {
         names.extend(history.tables().keys().filter(|name| operation.is_on_table(name)));
         let is_delete = (operation.protocol, operation.access) == (Protocol::Store, Access::Delete);
         if is_delete && !names.iter().any(|name| operation.is_on_table(name)) {
@@ -105,7 +107,7 @@ pub fn of(history: &History) -> Roles {
         }
     }
     let roles = names.into_iter().map(|name| (name.clone(), role_of(history, name)));
-    transient::refine(history, &roles.collect())
+    transient::refine(history, &roles.collect_tree())
 }
 
 /// Returns the tables that keep tokens, and the routes that get any.
@@ -113,5 +115,5 @@ pub fn sinks(history: &History) -> BTreeSet<Destination> {
     let tables = of(history).into_iter().filter(|(_, choice)| choice.role == Role::Sink);
     let all = history.inputs().iter().flat_map(|trace| trace.rows.keys());
     let routes = all.filter(|destination| matches!(destination, Destination::Route(_)));
-    routes.cloned().chain(tables.map(|(name, _)| Destination::Table(name))).collect()
+    routes.cloned().chain(tables.map(|(name, _)| Destination::Table(name))).collect_tree()
 }

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use seedlog::collections::CollectTree as _;
+
 use super::{Choice, Role, Roles};
 use crate::call::{Access, Call};
 use crate::history::{Destination, History, Name, Row, Table, Trace};
@@ -36,7 +38,8 @@ fn has_records(table: &Table) -> bool {
 /// Returns whether the rows say more than that they exist. The values of markers are all equal or
 /// all different, whereas a result comes back when its input is repeated.
 fn has_results(table: &Table) -> bool {
-    let values: BTreeSet<Vec<&str>> = table.rows.iter().map(|row| payload(table, row)).collect();
+    let values: BTreeSet<Vec<&str>> =
+        table.rows.iter().map(|row| payload(table, row)).collect_tree();
     has_records(table) || (2..table.rows.len()).contains(&values.len())
 }
 
@@ -121,7 +124,7 @@ impl<'a> TableUsage<'a> {
     }
 
     fn shares_transaction_with(&self, other: &TableUsage<'_>) -> bool {
-        let transactions: BTreeSet<u64> = self.writes().map(|call| call.transaction).collect();
+        let transactions: BTreeSet<u64> = self.writes().map(|call| call.transaction).collect_tree();
         other.writes().any(|call| transactions.contains(&call.transaction))
     }
 
@@ -175,7 +178,7 @@ pub fn refine(history: &History, roles: &Roles) -> Roles {
         .iter()
         .filter(|usage| usage.role != Role::Emptied && !usage.may_be_cache() && !usage.is_marker())
         .map(|usage| (usage.name, usage))
-        .collect();
+        .collect_tree();
     // Unless totals are compared, only the marker in their transaction shows a missing input.
     let needs_tokens =
         !history.is_fixed && !history.inputs().iter().any(|trace| has_output(trace, &results));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::message::Api;
 use seedlog::time::Instant;
 
@@ -41,7 +42,7 @@ fn writes(
         .calls_of(input)
         .filter(|call| call.has_effect() && counts(&call.by, call.at))
         .map(|call| Write::Call(&call.operation));
-    batches.chain(calls).collect()
+    batches.chain(calls).collect_tree()
 }
 
 /// Returns the states of those inputs that an instance has in progress, or had when it stopped.

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
+
 use super::order::{Rank, Ranked, Tier};
 use super::templates::*;
 use super::traffic::steady_since;
@@ -105,7 +107,7 @@ pub(super) fn groups<'a>(calls: impl Iterator<Item = &'a Call>) -> Vec<CallGroup
     }
     let all = all.into_iter().map(|((process, point), calls)| CallGroup { process, point, calls });
     let mut groups: Vec<CallGroup<'_>> = all.collect();
-    groups.sort_by_key(|group| group.calls[0].at);
+    groups.compact_sort_by_key(|group| group.calls[0].at);
     groups
 }
 
@@ -114,7 +116,7 @@ pub(super) fn main_calls(baseline: &Baseline) -> Vec<CallGroup<'_>> {
     let mut all = groups(baseline.history.calls_since_first_input());
     all.retain(|group| group.is_recurring(baseline) && !group.is_bookkeeping(baseline));
     let locks = Locks::of(&baseline.history);
-    all.sort_by_key(|group| {
+    all.compact_sort_by_key(|group| {
         let first = group.calls[0];
         (first.is_read(), locks.is_used_by(first), !first.has_tokens())
     });
@@ -151,7 +153,7 @@ impl Planner<'_> {
             } else {
                 // Statements that always share a transaction have the same commit.
                 let transactions = group.calls.iter().map(|call| call.transaction);
-                let is_first = commits.insert(transactions.collect::<BTreeSet<u64>>());
+                let is_first = commits.insert(transactions.collect_tree::<BTreeSet<u64>>());
                 ranked.extend(self.at_write(&group, is_first));
             }
         }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use seedlog::collections::CompactSort as _;
 use seedlog::message::Api;
 
 use super::calls::CallGroup;
@@ -46,7 +47,7 @@ impl Planner<'_> {
             self.actions.contains(&fault.action)
                 && (self.is_simulated() || matches!(fault.action, LongOutage | KafkaOutage))
         });
-        faults.sort_by_key(|fault| fault.action);
+        faults.compact_sort_by_key(|fault| fault.action);
         let shorter = faults.iter().filter_map(|fault| self.within_poll_interval(fault));
         // One outage of the full length is enough for each dependency.
         let full = faults

@@ -22,6 +22,7 @@ mod traffic;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::message::Api;
 
 pub use self::aim::{has_state, lets_pass, states_at_kill};
@@ -310,7 +311,7 @@ impl<'a> Planner<'a> {
             .filter(|kind| kind.process == process && kind.api == api && is_steady(history, kind))
             .filter(|kind| !self.has_ceased(kind) && !self.is_bookkeeping(kind))
             .collect();
-        kinds.sort_by_key(|kind| {
+        kinds.compact_sort_by_key(|kind| {
             let topic = kind.topic.clone().map(Destination::Topic);
             topic.is_none_or(|topic| !self.baseline.judged.contains(&topic))
         });
@@ -325,7 +326,7 @@ impl<'a> Planner<'a> {
 
     fn processes(&self) -> BTreeSet<&str> {
         let senders = self.baseline.history.requests.keys().map(|kind| &*kind.process);
-        senders.chain(self.main_calls.iter().map(|group| group.process)).collect()
+        senders.chain(self.main_calls.iter().map(|group| group.process)).collect_tree()
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::CompactSort as _;
+
 use super::case::{Case, Position};
 use crate::fault::{Action, Class, Fault};
 
@@ -114,7 +116,7 @@ pub fn demote_subsumed(singles: &mut [Ranked], loaded: &[Case], has_calls: bool)
 
 /// Returns the distinct cases in the order of the search. The best of each class is essential.
 pub fn sort(mut ranked: Vec<Ranked>) -> Vec<Case> {
-    ranked.sort_by_key(|entry| entry.rank);
+    ranked.compact_sort_by_key(|entry| entry.rank);
     let mut seen = BTreeSet::new();
     ranked.retain(|entry| seen.insert(entry.case.faults.clone()));
     let mut classes = BTreeSet::new();
@@ -132,6 +134,6 @@ pub fn sort(mut ranked: Vec<Ranked>) -> Vec<Case> {
         *rank = Rank { tier, order, position: Position::Middle, ..*rank };
         *count += 1;
     }
-    ranked.sort_by_key(|entry| entry.rank);
+    ranked.compact_sort_by_key(|entry| entry.rank);
     ranked.into_iter().map(|entry| entry.case).collect()
 }

@@ -1,6 +1,7 @@
 //! Derives other faults from those of a replay file: for an application whose requests have
 //! changed, and for the moments around a fault.
 
+use seedlog::collections::CompactSort as _;
 use seedlog::message::Api;
 
 use super::Plan;
@@ -58,7 +59,7 @@ fn corresponding_calls(baseline: &Baseline, fault: &Fault) -> Vec<CallPoint> {
             && !group.is_bookkeeping(baseline)
             && group.is_recurring(baseline)
     });
-    groups.sort_by_key(|group| (group.point.occurrence, !has_same_object(group)));
+    groups.compact_sort_by_key(|group| (group.point.occurrence, !has_same_object(group)));
     groups.into_iter().take(MAX_CORRESPONDING).map(|group| group.point).collect()
 }
 

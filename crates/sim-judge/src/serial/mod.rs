@@ -9,6 +9,7 @@ mod refusal;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::time::Instant;
 
 pub use self::effect::Effect;
@@ -32,7 +33,9 @@ pub fn first_copies(history: &History) -> impl Iterator<Item = usize> {
 /// were sent together, so the order of their first outputs decides.
 pub fn in_order(history: &History, input: usize) -> Vec<usize> {
     let mut copies = Vec::from_iter(history.copies_of(input));
-    copies.sort_by_key(|copy| (history.inputs()[*copy].written, first_output(history, *copy)));
+    copies.compact_sort_by_key(|copy| {
+        (history.inputs()[*copy].written, first_output(history, *copy))
+    });
     copies
 }
 
@@ -117,7 +120,7 @@ impl StepTally {
         let all = self.effects.iter();
         let usual =
             all.filter(|(_, tally)| (tally.only_first + tally.both) * 5 > self.entities * 3);
-        usual.map(|(effect, _)| effect.clone()).collect()
+        usual.map(|(effect, _)| effect.clone()).collect_tree()
     }
 }
 
@@ -176,7 +179,7 @@ impl SerialOutcomes {
                 }
             }
         }
-        let step_topics = model.topics_with(TopicRole::Step).collect();
+        let step_topics = model.topics_with(TopicRole::Step).collect_tree();
         for (position, tally) in tallies {
             let step =
                 StepOutcomes { successes: tally.successes(&step_topics), usual: tally.usual() };

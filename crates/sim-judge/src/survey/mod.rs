@@ -8,6 +8,7 @@ mod totals;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::ids::TopicName;
 use seedlog::time::Instant;
 
@@ -291,7 +292,7 @@ impl<'a> Survey<'a> {
         let mut topics: BTreeMap<&TopicName, Vec<Write<'_>>> = BTreeMap::new();
         let without_input = history.lineage().batches_without_input();
         let instances: BTreeSet<&Instance> =
-            history.events.iter().map(|event| &event.instance).collect();
+            history.events.iter().map(|event| &event.instance).collect_tree();
         for (index, batch) in history.batches.iter().enumerate() {
             if !instances.contains(&batch.by) {
                 // It comes from a command such as --reset.
@@ -446,7 +447,7 @@ impl<'a> Survey<'a> {
         let batches = history.batches.iter().filter(|batch| is_own(&batch.by));
         let mut written: BTreeSet<Subject> = batches
             .map(|batch| Subject::Output(Destination::Topic(batch.to.topic.clone())))
-            .collect();
+            .collect_tree();
         let calls = history.calls_since_first_input().filter(|call| is_own(&call.by));
         let calls: Vec<&Call> = calls.collect();
         for call in calls.iter().filter(|call| !call.is_read()) {

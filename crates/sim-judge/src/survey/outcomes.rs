@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
+
 use super::Survey;
 use crate::fields::is_status;
 use crate::history::{Destination, History};
@@ -36,10 +38,10 @@ impl<'a> Decisions<'a> {
                 let is_flag = ["true", "false", "\"t\"", "\"f\""].contains(&text);
                 (is_flag || is_status(path, field)).then_some((path.as_str(), text))
             });
-            all.push(decisions.collect());
+            all.push(decisions.collect_tree());
         }
         all.retain(|decisions: &BTreeSet<_>| !decisions.is_empty());
-        all.sort();
+        all.compact_sort();
         Some(Decisions(all))
     }
 }
@@ -103,8 +105,8 @@ impl Survey<'_> {
         }
         let usual: BTreeSet<Decisions<'_>> = (0..normal.inputs().len())
             .filter_map(|input| Decisions::of(normal, input, destination))
-            .collect();
-        let known: BTreeSet<_> = usual.iter().flat_map(|decisions| &decisions.0).collect();
+            .collect_tree();
+        let known: BTreeSet<_> = usual.iter().flat_map(|decisions| &decisions.0).collect_tree();
         let mut settled =
             (0..self.settled).filter(|input| history.copies_of(*input).end <= self.settled);
         settled.any(|input| {

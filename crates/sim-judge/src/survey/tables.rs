@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::CollectTree as _;
 use seedlog_catalog::stores::S3;
 
 use super::{Survey, Write};
@@ -39,7 +40,7 @@ impl Survey<'_> {
     pub(super) fn add_tables(&mut self) {
         let Survey { baseline, history, scope, .. } = *self;
         let names: BTreeSet<&Name> =
-            history.tables().keys().chain(baseline.model.tables.keys()).collect();
+            history.tables().keys().chain(baseline.model.tables.keys()).collect_tree();
         for name in names {
             if let Some(status) = self.table(name) {
                 self.add(Subject::Output(Destination::Table(name.clone())), status);

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::CollectTree as _;
+
 use super::{Survey, Write};
 use crate::call::{Access, Call, Protocol};
 use crate::claim::Kind;
@@ -79,7 +81,7 @@ fn related_calls(history: &History, counting: Counting) -> Vec<Vec<&Call>> {
 /// Returns the numbers outside arrays in the rows that several inputs share.
 fn shared_numbers(table: &Table) -> BTreeSet<(&String, &Field)> {
     let rows = table.rows.iter().filter(|row| row.inputs.len() > 1);
-    let mut fields: BTreeSet<_> = rows.flat_map(|row| row.fields.iter()).collect();
+    let mut fields: BTreeSet<_> = rows.flat_map(|row| row.fields.iter()).collect_tree();
     fields.retain(|(path, field)| {
         !path.contains('[')
             && !is_reference(path)
@@ -118,7 +120,8 @@ impl Survey<'_> {
             halfway.is_some_and(|earlier| earlier.rows.len() == row_count(normal, table));
         let mut assignments = BTreeSet::new();
         for calls in &related_calls(history, counting) {
-            let mut batch: BTreeSet<&usize> = calls.iter().flat_map(|call| &call.inputs).collect();
+            let mut batch: BTreeSet<&usize> =
+                calls.iter().flat_map(|call| &call.inputs).collect_tree();
             let mut owner =
                 calls.iter().find(|call| !call.inputs.is_empty() && !counting.is_by_order());
             for call in calls {
@@ -139,7 +142,7 @@ impl Survey<'_> {
                         continue;
                     }
                     Some(_) if counting == Counting::Transactions => std::mem::take(&mut batch),
-                    Some(owner) => owner.inputs.iter().collect(),
+                    Some(owner) => owner.inputs.iter().collect_tree(),
                     None if !is_direct && self.is_at_start(Write::of(call)) => continue,
                     None if self.may_be_for_bad_record(Write::of(call)) => continue,
                     // Its instance has stopped before the token, so it can only be a duplicate.
@@ -200,7 +203,7 @@ impl Survey<'_> {
         });
         // Concurrent workers interleave their calls, and then some inputs get those of others.
         let counts: BTreeSet<usize> =
-            normal.iter().map(Vec::len).filter(|count| *count > 0).collect();
+            normal.iter().map(Vec::len).filter(|count| *count > 0).collect_tree();
         let is_sequential = counts.len() == 1;
         // A value that is read and then replaced may be a total in a binary format.
         let mut reads = self.baseline.history.calls().iter().filter(|call| call.is_read());

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::config::is_misspelled;
 
 use crate::history::{Conversion, Evaluations, History, Sample, TextForm, ValueType};
@@ -225,7 +226,7 @@ pub fn absent_topics<'a>(
     others: impl Iterator<Item = &'a str>,
 ) -> Vec<UndecidedReason> {
     let logs = history.logs.keys().map(|partition| &*partition.topic);
-    let known: BTreeSet<&str> = logs.chain(others).collect();
+    let known: BTreeSet<&str> = logs.chain(others).collect_tree();
     let invariants = scope
         .invariants
         .iter()

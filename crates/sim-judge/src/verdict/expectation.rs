@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::time::Instant;
 
 use crate::baseline::{Baseline, Outputs, outputs_of};
@@ -163,7 +164,7 @@ fn swapped_copy(baseline: &Baseline, history: &History, input: usize) -> Option<
     let of_copies = |history: &History, input| {
         let mut all =
             Vec::from_iter(history.copies_of(input).map(|copy| alternatives(history, copy)));
-        all.sort();
+        all.compact_sort();
         all
     };
     baseline.model.competition.shares(input).next()?;
@@ -277,7 +278,7 @@ pub fn one_of_for(baseline: &Baseline, history: &History, input: usize) -> Optio
         missing.rfind(|destination| history.inputs()[input].arrivals(destination).is_empty())?;
     let normal = &baseline.history;
     let entity = &normal.inputs()[normal.entity_of(input % baseline.count())];
-    let usual = entity.iter().flat_map(destinations_of).collect();
+    let usual = entity.iter().flat_map(destinations_of).collect_tree();
     let mut others = Vec::new();
     for trace in &history.inputs()[history.entity_of(input)] {
         for destination in destinations_of(trace).difference(&usual) {

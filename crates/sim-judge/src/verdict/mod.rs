@@ -14,6 +14,7 @@ mod waits;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::ids::TopicName;
 use seedlog::time::Instant;
 use serde::{Deserialize, Serialize};
@@ -182,7 +183,7 @@ impl Judgment {
 
     /// Returns the number of inputs and keys that have a kind of problem.
     pub fn count(&self, kind: Kind) -> u64 {
-        let inputs: BTreeSet<usize> = self.of(kind).map(|problem| problem.input).collect();
+        let inputs: BTreeSet<usize> = self.of(kind).map(|problem| problem.input).collect_tree();
         (inputs.len() + self.keys(kind)).try_into().unwrap_or(u64::MAX)
     }
 
@@ -288,7 +289,7 @@ pub fn unfinished(
     table: &Destination,
 ) -> Option<Change> {
     let mut all = deviations(baseline, history, input, table);
-    all.sort_by_key(|deviation| !deviation.is_status);
+    all.compact_sort_by_key(|deviation| !deviation.is_status);
     all.into_iter().find(|deviation| deviation.is_loss).map(|deviation| deviation.change)
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use seedlog::collections::CompactSort as _;
 use seedlog::ids::TopicName;
 use seedlog::time::Instant;
 
@@ -88,7 +89,7 @@ pub fn reordered(baseline: &Baseline, history: &History, first: usize) -> Vec<Pr
         let mut lowest_later = BTreeMap::new();
         // The steps of different entities are not sent in the order of their numbers.
         let mut inputs = Vec::from_iter(history.inputs().iter().enumerate().skip(first));
-        inputs.sort_by_key(|(_, trace)| trace.written);
+        inputs.compact_sort_by_key(|(_, trace)| trace.written);
         for (input, trace) in inputs.into_iter().rev() {
             let (Some(key), Some(record)) = (&trace.key, trace.outputs_in(topic).next()) else {
                 continue;

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::ids::{Offset, PartitionId, TopicName};
 use seedlog::message::commit::OffsetFetchResponse;
 use seedlog::message::fetch::{FetchRequest, FetchResponse};
@@ -149,8 +150,10 @@ impl Consumed {
                 .iter()
                 .filter(|(old, it)| old.partition == id.partition && it.topic == topic);
             let start = || Progress { position: Some(Offset::ZERO), ..Progress::default() };
-            let groups =
-                old.flat_map(|(_, it)| it.groups.keys()).map(|it| (it.clone(), start())).collect();
+            let groups = old
+                .flat_map(|(_, it)| it.groups.keys())
+                .map(|it| (it.clone(), start()))
+                .collect_tree();
             self.0.insert(id, Partition { topic, groups, ..Partition::default() });
         }
         self.0.entry(id).or_default()

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rustc_hash::FxBuildHasher;
+use seedlog::collections::CollectTree as _;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{LeaderEpoch, Offset, PartitionId, ProducerEpoch, ProducerId, TopicName};
 use seedlog::message::Request;
@@ -35,7 +36,10 @@ impl Floors {
         let ids = produce.partitions.iter().filter_map(|it| locate(run, &it.topic, it.partition));
         let floor =
             |id| checkers(run).committed_end(id).min(log_end(run, id).unwrap_or(Offset::MAX));
-        Floors { offsets: ids.map(|(id, _)| (id, floor(id))).collect(), sent_at: run.world.now() }
+        Floors {
+            offsets: ids.map(|(id, _)| (id, floor(id))).collect_tree(),
+            sent_at: run.world.now(),
+        }
     }
 
     /// Lowers these floors to those of another request.

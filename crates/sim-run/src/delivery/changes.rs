@@ -1,6 +1,7 @@
 //! The changes that mitigations consist of. Each function returns `None` if the scenario already
 //! has the value, or cannot use it.
 
+use seedlog::collections::CompactSort as _;
 use seedlog::config::{
     AcksSetting, AppConfig, Delivery, GroupProtocol, OffsetReset, ProducerConfig, TopicConfig,
 };
@@ -60,7 +61,7 @@ impl EndOfRun<'_> {
     /// Gives every topic at least `count` replicas, and adds the brokers that this needs.
     pub(super) fn more_replicas(&self, count: u32) -> Option<Change> {
         let mut brokers: Vec<u32> = (1..=self.scenario.cluster.brokers.max(count)).collect();
-        brokers.sort_by_key(|it| self.gone.iter().any(|node| node.0.unsigned_abs() == *it));
+        brokers.compact_sort_by_key(|it| self.gone.iter().any(|node| node.0.unsigned_abs() == *it));
         let extended = |row: &Vec<u32>| -> Vec<u32> {
             let others = brokers.iter().filter(|broker| !row.contains(broker));
             row.iter().chain(others).zip(0..count).map(|(broker, _)| *broker).collect()

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::CollectTree as _;
 use seedlog::config::{AcksSetting, TopicConfig};
 use seedlog::ids::{PartitionId, TopicName};
 use seedlog::time::{Duration, Instant};
@@ -199,7 +200,7 @@ impl DeliveryReport {
         for (topic, abandoned) in &self.written.abandoned {
             let logs = logs.iter().filter(|((name, _), _)| name == topic);
             let logs = logs.flat_map(|(_, log)| ReadableRecords::records(log));
-            let written: BTreeSet<Tag> = logs.map(|(_, tag, _)| tag).collect();
+            let written: BTreeSet<Tag> = logs.map(|(_, tag, _)| tag).collect_tree();
             let missing = abandoned.iter().filter(|it| !written.contains(&it.record.into()));
             let missing: Vec<_> = missing.collect();
             let Some(first) = missing.first() else { continue };

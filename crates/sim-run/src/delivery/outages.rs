@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use seedlog::collections::CompactSort as _;
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_world::{Lifecycle, ProcessId};
 
@@ -138,9 +139,9 @@ impl Outages {
             accept(outage.process) && (begins(outage) || outage.within(during) >= min)
         };
         let mut found: Vec<&Outage> = self.0.iter().filter(counts).collect();
-        found.sort_by_key(|outage| Reverse((begins(outage), outage.within(during))));
+        found.compact_sort_by_key(|outage| Reverse((begins(outage), outage.within(during))));
         found.truncate(3);
-        found.sort_by_key(|outage| outage.from);
+        found.compact_sort_by_key(|outage| outage.from);
         found
     }
 

@@ -1,5 +1,6 @@
 //! Reports which clients were blocked from writing or reading, for how long, and why.
 
+use seedlog::collections::CompactSort as _;
 use seedlog::config::{AcksSetting, IsolationLevel, TopicConfig};
 use seedlog::coordinator::shard_of;
 use seedlog::ids::PartitionId;
@@ -276,7 +277,7 @@ impl DeliveryReport {
         let replicas = (end.replicas)(id);
         let outage_of = |process: &ProcessId| self.outages.during(wait, |it| it == *process);
         let mut down: Vec<&Outage> = replicas.iter().filter_map(outage_of).collect();
-        down.sort_by_key(|outage| outage.from);
+        down.compact_sort_by_key(|outage| outage.from);
         let outages = if down.is_empty() { "followers lagged".into() } else { describe_all(&down) };
         let text = format!(
             "for {}, fewer than min.insync.replicas={min} of its {} replicas were in sync: \

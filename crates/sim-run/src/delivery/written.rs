@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{Offset, TopicName};
 use seedlog::op::ConsumedRecord;
@@ -195,7 +196,8 @@ impl Written {
     pub fn locate_blind(&mut self, logs: &Logs) {
         for (tp, part) in &mut self.parts {
             let records = logs.get(tp).into_iter().flat_map(|log| log.records());
-            let offsets: BTreeMap<Tag, Offset> = records.map(|(at, tag, _)| (tag, at)).collect();
+            let offsets: BTreeMap<Tag, Offset> =
+                records.map(|(at, tag, _)| (tag, at)).collect_tree();
             let located = part.unlocated.extract_if(.., |it| offsets.contains_key(&it.tag));
             part.acked.extend(located.map(|it| Acked { offset: offsets[&it.tag], ..it }));
         }

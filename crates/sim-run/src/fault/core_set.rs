@@ -2,6 +2,7 @@
 //! the faults. The other processes are not restarted or resumed.
 
 use seedlog::broker::Broker;
+use seedlog::collections::CompactSort as _;
 use seedlog::ids::{NodeId, TopicId};
 use seedlog::message::admin::ConfigResource;
 use seedlog::metadata::PartitionImage;
@@ -40,7 +41,7 @@ impl Survivors<'_> {
         }
         brokers.retain(|broker| faults.is_gone(*broker) || !faults.is_out(*broker));
         // Permanently failed brokers come first, because they are omitted in any case.
-        brokers.sort_by_key(|broker| !faults.is_gone(*broker));
+        brokers.compact_sort_by_key(|broker| !faults.is_gone(*broker));
         let lost = &faults.data_loss.lost_voters;
         let is_present = |voter: &ProcessId| !lost.contains(voter) && !faults.is_gone(*voter);
         let gone =

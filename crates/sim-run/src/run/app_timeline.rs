@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::event::{
     ApplicationNote, AppliedChange, Event, OffsetNote, TransactionNote, UnsentNote, WorkedNote,
 };
@@ -281,7 +282,7 @@ impl AppTimeline {
             shown.extend(self.errors(finding.at_ms));
         }
         // Lines are stored in order of time, so their addresses sort them by time.
-        shown.sort_by_key(|line| std::ptr::from_ref::<Entry>(line));
+        shown.compact_sort_by_key(|line| std::ptr::from_ref::<Entry>(line));
         shown.dedup_by(|a, b| std::ptr::eq(*a, *b));
         let is_named = |entry: &Entry| named.iter().any(|it| std::ptr::eq(*it, entry));
         shown.into_iter().map(|entry| entry.shown(is_named(entry))).collect()
@@ -300,7 +301,7 @@ impl AppTimeline {
     /// Returns the lines about the subject's records, and the lines about other records with the
     /// same keys.
     fn records(&self, subject: &Subject, key: Option<&Bytes>) -> (Vec<&Entry>, Vec<&Entry>) {
-        let mut needles: BTreeSet<&Bytes> = key.into_iter().collect();
+        let mut needles: BTreeSet<&Bytes> = key.into_iter().collect_tree();
         let mut named = Vec::new();
         let mut others = Vec::new();
         let mut passed = BTreeSet::new();
@@ -361,7 +362,7 @@ impl AppTimeline {
             }
         }
         let mut newest: Vec<&Entry> = last.into_values().collect();
-        newest.sort_by_key(|line| Reverse(line.line.at.event));
+        newest.compact_sort_by_key(|line| Reverse(line.line.at.event));
         newest.truncate(ERRORS);
         newest
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::event::CoveragePoint;
 use seedlog::ids::PartitionId;
 use seedlog::time::Duration;
@@ -68,7 +69,7 @@ impl RunView<'_> {
             },
             replicas: &replicas,
             is_server: &|process| view.cluster.node(process).is_some(),
-            waiting: waiting.collect::<BTreeMap<_, _>>(),
+            waiting: waiting.collect_tree::<BTreeMap<_, _>>(),
             fenced: self.shared_names(),
             network: NETWORK.iter().any(|fault| self.has_injected(*fault)),
             trimmed: view.world.delivered_faults().get(Fault::Trim) > 0,

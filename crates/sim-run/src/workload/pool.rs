@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use seedlog::collections::CompactSort as _;
 use seedlog::ids::{Offset, TopicName};
 use seedlog::op::{ConsumedRecord, Position};
 use seedlog::rng::Rng;
@@ -88,7 +89,7 @@ impl Pool {
                 break;
             }
         }
-        finished.sort_by_key(|(until, _)| *until);
+        finished.compact_sort_by_key(|(until, _)| *until);
         for (_, record) in &finished {
             let progress = self.partitions.get_mut(&(record.topic.clone(), record.partition));
             // The partition was revoked in the meantime, so its records do not count.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rustc_hash::FxBuildHasher;
+use seedlog::collections::CompactSort as _;
 use seedlog::ids::{NodeId, Offset};
 use seedlog::record::{BatchHeader, RecordView, varint};
 use seedlog::time::{Instant, Timestamp};
@@ -136,7 +137,7 @@ impl<'a> LogReader<'a> {
         }
         // An input must be read before its outputs, which may become readable at the same time.
         let turn = history.traffic.turns.last().map(|turn| &turn.topic);
-        updates.sort_by_key(|LogUpdate { partition, .. }| {
+        updates.compact_sort_by_key(|LogUpdate { partition, .. }| {
             [!self.test.is_input(&partition.topic), turn != Some(&partition.topic)]
         });
         history.observed.has_unreadable_records = false;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName, TopicRef};
 use seedlog::message::commit::{CommittedPartition, Committer, OffsetCommitRequest};
 use seedlog::message::coordinator::CoordinatorKind;
@@ -218,7 +219,7 @@ impl InputProducer {
 
     fn plan_transaction(&mut self, records: Vec<Input>) {
         let partitions: BTreeSet<Partition> =
-            records.iter().map(|record| record.partition.clone()).collect();
+            records.iter().map(|record| record.partition.clone()).collect_tree();
         let commit = !records.iter().any(is_aborted);
         if self.transactions == 0 {
             self.steps.push_back(Step::Init);

@@ -5,6 +5,7 @@ use std::hash::{BuildHasher as _, Hash as _, Hasher as _};
 
 use bytes::Bytes;
 use rustc_hash::{FxBuildHasher, FxHasher};
+use seedlog::collections::CollectTree as _;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{CorrelationId, ProducerId, TopicName};
 use seedlog::message::commit::{CommittedPartition, Committer};
@@ -412,7 +413,7 @@ impl<'a> Recorder<'a> {
             let absent = topics.filter(|topic| topic.error == ErrorCode::UnknownTopicOrPartition);
             history.observed.absent_topics.extend(absent.filter_map(|topic| topic.name.clone()));
         }
-        for error in errors.into_iter().filter(|it| !it.is_ok()).collect::<BTreeSet<_>>() {
+        for error in errors.into_iter().filter(|it| !it.is_ok()).collect_tree::<BTreeSet<_>>() {
             history.add_event(
                 seen.at,
                 &Instance::from_label(&seen.client),

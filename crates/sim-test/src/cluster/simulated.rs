@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::event::TransactionState;
 use seedlog::ids::PartitionId;
 use seedlog::message::Request;
@@ -78,7 +79,7 @@ impl<'a> SimulatedCluster<'a> {
                 elections.push(Control::ElectPreferredLeader { topic, partition: id.partition });
             }
         }
-        let awaited = elections.iter().map(|election| driver.control(election)).collect();
+        let awaited = elections.iter().map(|election| driver.control(election)).collect_tree();
         let feeder = Feeder::new(&driver, history.offsets.keys());
         let mut cluster = SimulatedCluster {
             test,
@@ -112,7 +113,7 @@ impl<'a> SimulatedCluster<'a> {
     fn running_brokers(&self) -> BTreeSet<u32> {
         let run = &self.driver.session.run;
         let running = run.cluster.all(Role::Broker).filter(|broker| run.world.is_up(*broker));
-        running.map(|broker| broker.0 + 1).collect()
+        running.map(|broker| broker.0 + 1).collect_tree()
     }
 
     /// Notices a request that shows that the test has aborted a transaction too early.

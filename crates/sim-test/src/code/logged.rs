@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
+use seedlog::collections::CompactSort as _;
 use seedlog::time::Instant;
 use seedlog_sim_judge::tokens::{entity_number, may_have_token, token};
 use seedlog_sim_judge::trial::{Finished, Note};
@@ -198,7 +199,7 @@ impl<'a> TrialLog<'a> {
     fn relevant_errors(&self, input: usize) -> Vec<&Entry<'a>> {
         let mut errors = Vec::from_iter(self.error_in_crash_loop());
         errors.extend(self.errors_for(input));
-        errors.sort_by_key(|entry| entry.place.is_none());
+        errors.compact_sort_by_key(|entry| entry.place.is_none());
         errors
     }
 

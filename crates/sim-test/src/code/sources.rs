@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
+use seedlog::collections::CollectTree as _;
 use seedlog_image::Image;
 use seedlog_sim_judge::trial::Note;
 
@@ -97,6 +98,6 @@ impl Sources {
             };
             Some((path, file.display().to_string()))
         });
-        files.collect()
+        files.collect_tree()
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use percent_encoding::{percent_decode, percent_decode_str};
 use rustc_hash::FxBuildHasher;
+use seedlog::collections::CollectTree as _;
 use seedlog_proxy::Header;
 
 use crate::history::Fields;
@@ -32,7 +33,7 @@ fn add(fields: &mut Fields, column: &str, value: &[u8]) {
 }
 
 fn bounded(fields: Fields) -> Arc<Fields> {
-    Arc::new(fields.into_iter().take(MAX_FIELDS).collect())
+    Arc::new(fields.into_iter().take(MAX_FIELDS).collect_tree())
 }
 
 fn add_form(fields: &mut Fields, prefix: &str, form: &str) {

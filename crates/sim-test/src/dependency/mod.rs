@@ -28,6 +28,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::time::Instant;
 use seedlog_clock::Clock;
 use seedlog_postgres::Scope;
@@ -131,7 +132,7 @@ impl Dependency {
     fn values(&self, address: SocketAddr) -> BTreeMap<String, String> {
         if let Some(placeholders) = &self.placeholders {
             let values = placeholders(address).into_iter();
-            return values.map(|(name, value)| (name.into(), value)).collect();
+            return values.map(|(name, value)| (name.into(), value)).collect_tree();
         }
         let name = &self.classifier.name;
         let scheme = if self.classifier.protocol == Protocol::Http { "http://" } else { "" };

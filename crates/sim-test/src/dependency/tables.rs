@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::time::Instant;
 use seedlog_clock::{Clock, Hold};
 use seedlog_proxy::ServerClock;
@@ -32,7 +33,7 @@ fn convert_row(columns: &[Column], row: &stores::Row, finder: &Finder) -> Row {
 }
 
 fn paths(columns: &[Column], filter: fn(&&Column) -> bool) -> BTreeSet<String> {
-    columns.iter().filter(filter).map(|column| column_path(&column.name)).collect()
+    columns.iter().filter(filter).map(|column| column_path(&column.name)).collect_tree()
 }
 
 /// A table of the last read, most of whose rows the next read has too.
@@ -58,7 +59,7 @@ impl Converted {
         });
         self.rows = rows.collect();
         let mut rows = self.rows.clone();
-        rows.sort();
+        rows.compact_sort();
         self.table = Arc::new(Table {
             key: paths(&source.columns, |column| column.is_key),
             generated: paths(&source.columns, |column| column.is_generated),
@@ -165,7 +166,7 @@ impl TrialStores {
             .iter()
             .enumerate()
             .filter_map(|(index, server)| Some((index, server.store.sql_session()?)))
-            .collect();
+            .collect_tree();
         let shared = Arc::new(Mutex::new(Shared {
             servers,
             clock: clock.clone(),

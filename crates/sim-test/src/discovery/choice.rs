@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::CollectTree as _;
 use serde_json::{Value, json};
 
 use super::first_run::{FirstRun, TopicKind, TopicUse, is_internal};
@@ -193,7 +194,7 @@ impl TopicChoice {
         let mut choice = TopicChoice {
             inputs: given.inputs.clone().unwrap_or_default(),
             outputs: given.outputs.clone(),
-            roles: roles.collect(),
+            roles: roles.collect_tree(),
             has_chosen_inputs: given.inputs.is_none(),
             ..TopicChoice::default()
         };

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::ids::{TopicName, topic_name_fault};
 use seedlog::message::Api;
 use seedlog::time::Instant;
@@ -175,7 +176,7 @@ fn topic_use(history: &History, topic: &TopicName, outputs: &[TopicName]) -> Top
         requests: history.traffic.topics[topic],
         fetched_partitions: (fetched.filter(|partition| partition.topic == *topic))
             .map(|partition| partition.index)
-            .collect(),
+            .collect_tree(),
     }
 }
 
@@ -189,7 +190,7 @@ fn stub_calls(history: &History) -> BTreeSet<StubCall> {
         is_before_inputs: call.at < first_input,
         has_tokens: call.has_tokens(),
     });
-    calls.collect()
+    calls.collect_tree()
 }
 
 impl FirstRun {
@@ -202,7 +203,7 @@ impl FirstRun {
             log: run.log.clone(),
             missing_schema: observations.missing_schema.clone(),
             problems: observations.problems.clone(),
-            dependencies: observations.usage.keys().map(ToString::to_string).collect(),
+            dependencies: observations.usage.keys().map(ToString::to_string).collect_tree(),
             ..FirstRun::of_history(&run.history, outputs)
         }
     }
@@ -212,7 +213,7 @@ impl FirstRun {
         let traffic = &history.traffic;
         let named = traffic.topics.keys().filter(|name| topic_name_fault(name).is_none());
         let topics = named.map(|name| (name.to_string(), topic_use(history, name, outputs)));
-        let topics = topics.collect();
+        let topics = topics.collect_tree();
         let flows = flow::all(history, &topics);
         let exit = history.events.iter().rev().find_map(|event| {
             let EventKind::Exited(description) = &event.kind else { return None };
@@ -223,9 +224,13 @@ impl FirstRun {
         });
         FirstRun {
             topics,
-            patterns: traffic.patterns.iter().map(ToString::to_string).collect(),
+            patterns: traffic.patterns.iter().map(ToString::to_string).collect_tree(),
             lists_all_topics: traffic.lists_all_topics,
-            groups: traffic.groups.iter().map(|(name, reads)| (name.to_string(), *reads)).collect(),
+            groups: traffic
+                .groups
+                .iter()
+                .map(|(name, reads)| (name.to_string(), *reads))
+                .collect_tree(),
             has_connected: !history.clients.is_empty(),
             attempts: history.connections.iter().map(ConnectionAttempt::of).collect(),
             exit,
@@ -307,11 +312,12 @@ impl Redact for FirstRun {
     fn hide(&mut self, secrets: &Secrets) {
         let redact = |text: &String| secrets.redact(text.clone()).into_inner();
         self.log.iter_mut().for_each(|note| note.message.hide(secrets));
-        self.problems = self.problems.iter().map(redact).collect();
+        self.problems = self.problems.iter().map(redact).collect_tree();
         let calls = std::mem::take(&mut self.stub_calls).into_iter();
-        self.stub_calls = calls.map(|call| StubCall { path: redact(&call.path), ..call }).collect();
+        self.stub_calls =
+            calls.map(|call| StubCall { path: redact(&call.path), ..call }).collect_tree();
         for flow in &mut self.flows {
-            flow.refusals = flow.refusals.iter().map(redact).collect();
+            flow.refusals = flow.refusals.iter().map(redact).collect_tree();
         }
         for request in self.attempts.iter_mut().flat_map(|attempt| &mut attempt.request) {
             request.path.hide(secrets);

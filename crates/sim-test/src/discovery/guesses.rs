@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::iter::Peekable;
 use std::str::Chars;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::ids::topic_name_fault;
 
 use crate::rules::Rule;
@@ -77,7 +78,7 @@ impl Guesses {
     /// Takes the best names from each source in turn, other than the `known` ones.
     pub fn merge<'a>(sources: [Guesses; 3], known: impl Iterator<Item = &'a str>) -> Vec<String> {
         // Kafka rejects names that differ only in these two characters.
-        let mut seen: BTreeSet<String> = known.map(|name| name.replace('.', "_")).collect();
+        let mut seen: BTreeSet<String> = known.map(|name| name.replace('.', "_")).collect_tree();
         let mut sources = sources.map(|source| source.likely.into_iter().chain(source.possible));
         let mut names = Vec::new();
         for _ in 0..MAX_GUESSES {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::CompactSort as _;
+
 use super::choice::{Evidence, Given, has_topic};
 use super::first_run::{FirstRun, TopicKind};
 use crate::rules::{Rule, names};
@@ -100,7 +102,7 @@ fn possible_inputs(evidence: Evidence<'_>) -> Vec<String> {
             && evidence.known_role(name, topic).is_none()
     });
     let mut inputs: Vec<String> = possible.map(|(name, _)| name.clone()).collect();
-    inputs.sort_by_key(|name| {
+    inputs.compact_sort_by_key(|name| {
         let topic = &run.topics[name];
         let has_failed = run.flow(name).is_some_and(|flow| !flow.has_outputs());
         [

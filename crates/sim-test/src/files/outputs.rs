@@ -7,6 +7,7 @@ use std::{fs, thread};
 
 use rusqlite::Connection;
 use rusqlite::types::ValueRef;
+use seedlog::collections::CollectTree as _;
 use seedlog_sim_judge::tokens::Finder;
 use seedlog_stores::{StoreError, StoreErrorKind, records_so_far};
 
@@ -128,7 +129,9 @@ impl<'a> OutputFiles<'a> {
             // Beside another output, a text file may as well be a trace for debugging.
             let may_be_trace = tables.contains_key("") && has_other_outputs;
             if !may_be_trace
-                && tables.values().all(|inputs| read.is_subset(&inputs.iter().copied().collect()))
+                && tables
+                    .values()
+                    .all(|inputs| read.is_subset(&inputs.iter().copied().collect_tree()))
             {
                 let name = |table| format!("{label}#{table}").trim_end_matches('#').to_owned();
                 found.extend(tables.keys().map(name));

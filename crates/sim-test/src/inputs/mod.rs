@@ -26,6 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use seedlog::client::producer::partitioner::partition_of_key;
+use seedlog::collections::CollectTree as _;
 use seedlog::ids::TopicName;
 use seedlog_schemas::{Format, Registry};
 pub use seedlog_sim_judge::fields::column_path;
@@ -339,7 +340,7 @@ impl Inputs {
     /// Returns the values of the headers and the fields that are named like secrets.
     pub fn secrets(&self) -> BTreeSet<Secret> {
         let streams = self.streams.iter().chain(self.preloads.iter());
-        streams.flat_map(|stream| &stream.patterns).flat_map(Pattern::secrets).collect()
+        streams.flat_map(|stream| &stream.patterns).flat_map(Pattern::secrets).collect_tree()
     }
 
     pub fn value_format(&self) -> Option<Format> {

@@ -12,6 +12,7 @@ mod tests;
 
 use std::fmt::{self, Display, Formatter};
 
+use seedlog::collections::CompactSort as _;
 use seedlog::time::Instant;
 use seedlog_sim_judge::trial::{End, Finished};
 
@@ -104,7 +105,7 @@ struct Facts<'a> {
 fn errors_since(run: &Finished, start: Instant) -> Vec<LoggedError> {
     let notes = run.log.iter().filter(|note| note.at >= start && !note.process.is_empty());
     let mut notes = Vec::from_iter(notes);
-    notes.sort_by_key(|note| &note.process);
+    notes.compact_sort_by_key(|note| &note.process);
     logged_error::errors(&Vec::from_iter(notes.iter().map(|note| note.message.as_str())))
 }
 

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use nix::unistd::{Pid, User};
+use seedlog::collections::CollectTree as _;
 use seedlog_clock::{Clock, FindSibling, Observer};
 use seedlog_isolation::parse_proc_address;
 use seedlog_stores::lock_spawning;
@@ -248,11 +249,11 @@ pub fn peers(processes: &[Process]) -> Vec<SocketAddr> {
     let sockets = sockets(processes, &[TCP_ESTABLISHED, TCP_SYN_SENT]);
     let listening = listening_ports(processes);
     let outgoing = sockets.iter().filter(|it| !listening.contains(&it.local.port()));
-    outgoing.map(|it| it.remote).collect::<BTreeSet<_>>().into_iter().collect()
+    outgoing.map(|it| it.remote).collect_tree::<BTreeSet<_>>().into_iter().collect()
 }
 
 pub fn listening_ports(processes: &[Process]) -> BTreeSet<u16> {
-    sockets(processes, &[TCP_LISTEN]).iter().map(|socket| socket.local.port()).collect()
+    sockets(processes, &[TCP_LISTEN]).iter().map(|socket| socket.local.port()).collect_tree()
 }
 
 /// Returns the digits that the marks of all trackers of this process start with.
@@ -333,7 +334,7 @@ pub fn socket_inodes(processes: &[Process]) -> BTreeSet<u32> {
         let target = fs::read_link(descriptor.path()).ok()?;
         target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
     });
-    inodes.collect()
+    inodes.collect_tree()
 }
 
 /// Returns the TCP sockets that are in some states.

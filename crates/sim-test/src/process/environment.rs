@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 
+use seedlog::collections::CollectTree as _;
 use seedlog_isolation::{Container, Network};
 
 use super::{ProcessError, replace_file};
@@ -165,7 +166,7 @@ impl Parameters {
         }
         let text = |value: OsString| value.to_string_lossy().into_owned();
         let mut all: BTreeMap<String, String> =
-            std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect();
+            std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect_tree();
         all.extend(self.redirected.iter().map(|(name, value)| (name.clone(), self.fill(value))));
         all
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog_postgres::Address;
 use seedlog_stores::POSTGRES;
 
@@ -41,7 +42,8 @@ pub struct UserPostgres {
 
 pub fn inherited_variables() -> Variables {
     let all = std::env::vars_os();
-    all.filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok())).collect()
+    all.filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
+        .collect_tree()
 }
 
 /// Returns whether `--postgres` always sets a variable.
@@ -55,7 +57,7 @@ fn given_variables(test: &Test) -> Vec<Variables> {
     let mut all = Vec::new();
     for own in own.chain([[].as_slice()]) {
         let pairs = test.spec.env.iter().chain(own).filter_map(|given| given.split_once('='));
-        all.push(pairs.map(|(name, value)| (name.into(), with_variables(value))).collect());
+        all.push(pairs.map(|(name, value)| (name.into(), with_variables(value))).collect_tree());
     }
     all
 }
@@ -154,7 +156,7 @@ impl UserPostgres {
             return;
         }
         let mut edits = Vec::from_iter(found.into_iter().flat_map(|mention| mention.edits));
-        edits.sort_by_key(|edit| edit.bytes.start);
+        edits.compact_sort_by_key(|edit| edit.bytes.start);
         edits.dedup_by(|next, previous| next.bytes.start < previous.bytes.end);
         for Edit { bytes, text } in edits.into_iter().rev() {
             assignments.replace_range(bytes, text);

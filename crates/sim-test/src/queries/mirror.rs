@@ -4,6 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
+use seedlog::collections::CollectTree as _;
 use seedlog_stores::{
     MONGODB, Product, QueryError, ResultColumn, ResultSet, SqlSession, Table, ValueKind,
 };
@@ -182,7 +183,7 @@ impl<'a> Mirror<'a> {
                     .rows
                     .iter()
                     .map(|row| (text(&row[0]), text(&row[1])))
-                    .collect(),
+                    .collect_tree(),
             );
         }
         for (table, source) in self.relations[&store].clone() {

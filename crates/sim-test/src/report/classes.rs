@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use seedlog::collections::CompactSort as _;
 use seedlog::time::millis;
 use seedlog_sim_run::delivery::counted;
 use serde::Serialize;
@@ -243,7 +244,7 @@ impl ClassTable {
     /// Scripts may rely on the positions of the classes, so `races` comes last.
     pub fn json(&self) -> Value {
         let mut summaries = Vec::from_iter(&self.summaries);
-        summaries.sort_by_key(|summary| summary.class == Class::Races);
+        summaries.compact_sort_by_key(|summary| summary.class == Class::Races);
         summaries.into_iter().map(Summary::json).collect()
     }
 }

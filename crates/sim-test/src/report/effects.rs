@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::ops::Range;
 
+use seedlog::collections::CompactSort as _;
 use seedlog::time::Instant;
 use seedlog_sim_judge::untested::{
     Lack, absent_topics, copies_in_one_partition, misleading_comparison, missing_data, mistakes,
@@ -133,7 +134,7 @@ fn without_token(history: &History, log: &TrialLog<'_>, time: &Range<Instant>) -
 
 /// Lists each distinct effect once, in the order of their first times.
 fn rows_of(test: &Test, mut effects: Vec<Effect>) -> Vec<Row> {
-    effects.sort_by_key(|effect| effect.at);
+    effects.compact_sort_by_key(|effect| effect.at);
     let mut rows = Vec::new();
     while let Some(first) = effects.first().cloned() {
         if rows.len() == MAX_EFFECTS {

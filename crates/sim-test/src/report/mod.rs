@@ -22,6 +22,7 @@ mod writes;
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use seedlog::collections::CompactSort as _;
 use seedlog_sim_live::{Session, recording};
 use seedlog_sim_run::delivery::counted;
 use seedlog_sim_run::run::{Verdict, shell_word};
@@ -474,7 +475,7 @@ impl Outcome {
     #[must_use]
     pub fn timeline(&self) -> Vec<&Note> {
         let mut all: Vec<&Note> = self.steps.iter().chain(&self.log).collect();
-        all.sort_by_key(|note| note.at);
+        all.compact_sort_by_key(|note| note.at);
         all
     }
 

@@ -1,5 +1,6 @@
 //! The data of the HTML page. `crates/sim-commands/src/page/test.js` draws it.
 
+use seedlog::collections::CompactSort as _;
 use seedlog::time::{Instant, millis};
 use serde_json::{Value, json};
 
@@ -73,7 +74,7 @@ impl Outcome {
                 .find(|name| !name.is_empty())
                 .filter(|_| self.facts.is_empty()),
         );
-        instances.sort_by_key(|name| (name.len(), *name));
+        instances.compact_sort_by_key(|name| (name.len(), *name));
         let instances =
             instances.iter().map(|name| json!({ "name": name.to_string(), "kind": "instance" }));
         let outputs =
@@ -99,7 +100,7 @@ impl Outcome {
         let events: Vec<usize> =
             facts.map(|fact| self.log.partition_point(|line| line.at < fact.at)).collect();
         let mut lines = Vec::from_iter(0..self.log.len());
-        lines.sort_by_key(|line| events.iter().map(|event| event.abs_diff(*line)).min());
+        lines.compact_sort_by_key(|line| events.iter().map(|event| event.abs_diff(*line)).min());
         lines.truncate(LOG_LINES);
         lines.sort_unstable();
         lines.into_iter().map(|line| &self.log[line])

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use seedlog::collections::CollectTree as _;
 use seedlog_sim_judge::untested::still_missing;
 use seedlog_sim_run::delivery::counted;
 use seedlog_sim_run::run::Verdict;
@@ -72,11 +73,11 @@ impl PlanResult {
             missing_data: (baseline.clone())
                 .flat_map(|baseline| still_missing(baseline, &results.coverage.evaluations))
                 .map(|data| (data.probe.to_string(), data.reason))
-                .collect(),
+                .collect_tree(),
             unsatisfied_invariants: baseline
                 .flat_map(|baseline| unsatisfied_names(baseline, &results.coverage))
-                .collect(),
-            untested_classes: untested.map(Into::into).collect(),
+                .collect_tree(),
+            untested_classes: untested.map(Into::into).collect_tree(),
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 
+use seedlog::collections::CompactSort as _;
 use seedlog_stores::PRODUCTS;
 
 use super::Undecided;
@@ -29,7 +30,7 @@ pub fn project_files(directory: &Path) -> Vec<PathBuf> {
     while let Some(directory) = directories.pop_front() {
         let entries = directory.read_dir().into_iter().flatten().flatten();
         let mut entries = Vec::from_iter(entries.take(entries_left));
-        entries.sort_by_key(std::fs::DirEntry::file_name);
+        entries.compact_sort_by_key(std::fs::DirEntry::file_name);
         for entry in entries {
             entries_left -= 1;
             let Ok(metadata) = entry.metadata() else { continue };

@@ -6,6 +6,8 @@ use std::sync::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use seedlog::collections::CompactSort as _;
+
 use super::bugs::Bugs;
 use super::confirm::{Doubtful, InputLimit, Suspect};
 use super::progress::Progress;
@@ -312,7 +314,7 @@ impl Search<'_> {
                 break;
             }
         }
-        results.findings.sort_by_key(|finding| finding.reruns.reproduced == 0);
+        results.findings.compact_sort_by_key(|finding| finding.reruns.reproduced == 0);
         results.coverage = std::mem::take(&mut lock(&exploration.coverage));
         exploration.sequence.iter().for_each(|it| lock(it).close(&mut results.coverage));
         for id in dismissed.cases {
@@ -413,7 +415,7 @@ impl Search<'_> {
             (self.console.progress)(&exploration.progress())
         })?;
         done(None);
-        suspects.sort_by_key(|suspect| {
+        suspects.compact_sort_by_key(|suspect| {
             let faults = suspect.example.faults();
             (faults.iter().any(Fault::is_long), has_workload(faults), suspect.id())
         });

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use seedlog::collections::CollectTree as _;
+
 use crate::baseline::Baseline;
 use crate::blind_spots::unjudged_order;
 use crate::claim::{Claim, Kind};
@@ -59,7 +61,7 @@ pub fn measure(
             let inputs: BTreeSet<usize> = (judgment.of(kind))
                 .filter(|problem| round_at(&trial.rounds, problem.at) == index)
                 .map(|problem| problem.input)
-                .collect();
+                .collect_tree();
             let count = inputs.len() + judgment.keys(kind);
             if is_counted && (count > 0 || (is_judged && is_finished)) {
                 counts.insert(kind, count);

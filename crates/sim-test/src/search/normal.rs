@@ -9,6 +9,8 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
+
 use super::adapt::shows_state;
 use super::advice::{self, rejections};
 use super::scheduler::{self, Jobs, Repetition, Work as _};
@@ -45,7 +47,7 @@ pub fn lacks_server(run: &Finished) -> bool {
 pub(super) fn shared_files(runs: &[Finished]) -> Option<String> {
     let files = runs.iter().flat_map(|run| &run.observations.files);
     let files: BTreeSet<&PathBuf> =
-        files.filter(|file| may_have_state(&file.to_string_lossy())).collect();
+        files.filter(|file| may_have_state(&file.to_string_lossy())).collect_tree();
     let first = files.first()?;
     let common = first.ancestors().find(|it| files.iter().all(|file| file.starts_with(it)));
     let common = common.filter(|it| it.components().count() > 2).unwrap_or(first);
@@ -234,7 +236,7 @@ impl Search<'_> {
             }
         };
         let result = scheduler::run(&work, self.jobs, &mut keep, &tick);
-        runs.sort_by_key(|run| run.observations.clock.conditions.map(|it| it.seed));
+        runs.compact_sort_by_key(|run| run.observations.clock.conditions.map(|it| it.seed));
         lock(&monitor.normal_runs).extend(runs.iter().cloned());
         result?;
         Ok(runs)

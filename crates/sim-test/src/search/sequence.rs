@@ -5,6 +5,8 @@
 
 use std::collections::VecDeque;
 
+use seedlog::collections::CompactSort as _;
+
 use crate::coverage::{Coverage, Extent, Status};
 use crate::fault::Fault;
 use crate::plan::Case;
@@ -122,7 +124,7 @@ impl Sequence {
             });
             self.planned += 1;
         }
-        self.slots.make_contiguous().sort_by_key(Slot::priority);
+        self.slots.make_contiguous().compact_sort_by_key(Slot::priority);
     }
 
     pub fn start_next(&mut self, startable: Startable) -> Option<Batch> {

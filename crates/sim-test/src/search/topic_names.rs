@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use seedlog::collections::CompactSort as _;
+
 use super::advice::project_files;
 use crate::discovery::{FirstRun, Guesses};
 use crate::process::inherited_variables;
@@ -48,7 +50,7 @@ pub fn guess(test: &Test, run: &FirstRun) -> Vec<String> {
     let mut in_files = Guesses::default();
     let mut files = project_files(directory);
     files.retain(|file| !has_extension(file, &["md"]));
-    files.sort_by_key(|file| has_extension(file, CODE));
+    files.compact_sort_by_key(|file| has_extension(file, CODE));
     files.iter().for_each(|file| add_file(&mut in_files, file));
     let known = run.topics.keys().chain(run.groups.keys()).map(String::as_str);
     let mut names = Guesses::merge([guesses, in_log, in_files], known);

@@ -3,6 +3,8 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
+use seedlog::collections::CompactSort as _;
+
 use super::names::{Sensitivity, is_public_value};
 use super::text::{self, Source, Span, is_in_name};
 use super::{HIDDEN, Secret, in_environment};
@@ -237,7 +239,7 @@ impl Scanner {
                 candidates.push(Span { label: label.clone(), bytes: at..at + value.len() });
             }
         }
-        candidates.sort_by_key(|span| (span.bytes.start, Reverse(span.bytes.end)));
+        candidates.compact_sort_by_key(|span| (span.bytes.start, Reverse(span.bytes.end)));
         let mut found: Vec<Span> = Vec::new();
         for mut span in candidates {
             let value = literal_part(&text[span.bytes.clone()], syntax);

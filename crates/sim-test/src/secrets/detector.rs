@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use seedlog::collections::CompactSort as _;
 use seedlog_dotenv::{Dialect, Entry, Expander, entries};
 
 use super::names::{Sensitivity, is_public_value};
@@ -54,7 +55,7 @@ fn places_in(value: &str) -> Vec<Range<usize>> {
         words.filter(|word| is_generated(word)).map(|word| text::span(value, "", word).bytes),
     );
     places.retain(|place| !is_public_value(&value[place.clone()]));
-    places.sort_by_key(|place| place.start);
+    places.compact_sort_by_key(|place| place.start);
     places
 }
 

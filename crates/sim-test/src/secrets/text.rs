@@ -4,6 +4,8 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
+use seedlog::collections::CompactSort as _;
+
 use super::names::{Sensitivity, names_webhook, remote_path};
 
 /// A user name of this length in a URL without a password is an access token.
@@ -266,6 +268,6 @@ pub fn spans(text: &str, source: Source) -> Vec<Span> {
     if source == Source::Document {
         spans.extend(text.lines().filter_map(|line| directive(text, line)));
     }
-    spans.sort_by_key(|span| (span.bytes.start, Reverse(span.bytes.end)));
+    spans.compact_sort_by_key(|span| (span.bytes.start, Reverse(span.bytes.end)));
     spans
 }

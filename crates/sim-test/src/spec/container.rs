@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use nix::sys::signal::Signal;
+use seedlog::collections::CollectTree as _;
 use serde::{Deserialize, Serialize};
 
 use super::name::is_name;
@@ -230,7 +231,7 @@ impl Test {
         let processes = names.map(|name| (name.clone(), self.options.container_of(name)));
         let jobs = self.options.setup_jobs.iter();
         let all = processes.chain(jobs.map(|job| (job.name.clone(), job.container.clone())));
-        all.filter(|(_, options)| options.needs_image()).collect()
+        all.filter(|(_, options)| options.needs_image()).collect_tree()
     }
 
     /// Returns the time between SIGTERM and SIGKILL, if the user has stated it.

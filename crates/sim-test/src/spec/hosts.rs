@@ -1,5 +1,6 @@
 //! Checks `--host`, which says where an address leads under `--isolate`.
 
+use seedlog::collections::CompactSort as _;
 use seedlog::config::suggestion;
 use seedlog_stores::{PRODUCTS, Product};
 
@@ -51,7 +52,7 @@ impl Test {
         }
         let hosts = self.options.hosts.iter().map(|given| self.parse_host(given));
         let mut hosts: Vec<Host> = hosts.collect::<Result<_, _>>()?;
-        hosts.sort_by_key(|host| host.port.is_none());
+        hosts.compact_sort_by_key(|host| host.port.is_none());
         Ok(hosts)
     }
 

@@ -1,5 +1,7 @@
 //! Extracts the options on which the verdict depends.
 
+use seedlog::collections::CollectTree as _;
+
 use super::{Backend, Test};
 use crate::pace::IdleOption;
 use crate::scope::{Ignored, Scope};
@@ -56,7 +58,7 @@ impl Test {
                 .iter()
                 .flat_map(|route| route.statuses.clone())
                 .filter(|status| *status >= 400)
-                .collect(),
+                .collect_tree(),
             ignored: Ignored {
                 files: self.options.ignore_file.clone(),
                 errors: self.options.ignore_error.clone(),

@@ -38,6 +38,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::config::suggestion;
 use seedlog::ids::TopicName;
 use seedlog_sim_cluster::scenario::starter::read_scenario;
@@ -648,7 +649,7 @@ impl Test {
     /// Returns the destinations that the options name.
     pub(crate) fn destinations(&self) -> BTreeSet<Destination> {
         let topics = self.outputs.iter().cloned().map(Destination::Topic);
-        topics.chain(self.has_sink().then_some(Destination::Sink)).collect()
+        topics.chain(self.has_sink().then_some(Destination::Sink)).collect_tree()
     }
 
     /// Returns whether outputs are read with `--check` or from files.

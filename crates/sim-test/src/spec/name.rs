@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use seedlog::collections::CompactSort as _;
+
 use crate::secrets::{Scanner, Syntax};
 use crate::text::is_listed;
 
@@ -33,7 +35,7 @@ pub fn name_of(command: &[String]) -> String {
     // In `./migrate && ./serve`, the last command is the one that keeps running.
     let chains = text.split([';', '\n']).flat_map(|chain| chain.rsplit("&&"));
     let mut statements: Vec<&str> = chains.flat_map(|part| part.split(['&', '|'])).collect();
-    statements.sort_by_key(|statement| !statement.trim_start().starts_with("exec "));
+    statements.compact_sort_by_key(|statement| !statement.trim_start().starts_with("exec "));
     statements.into_iter().find_map(name_in_statement).unwrap_or("app").into()
 }
 

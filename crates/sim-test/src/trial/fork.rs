@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::time::{Timestamp, millis};
 use seedlog_logins::Tls;
 use seedlog_scheduler::{Controller, Error, ForkBlocker, Running, Settings};
@@ -221,7 +222,7 @@ impl Fork<'_> {
         // JSON has no form for other paths.
         let files =
             trial.observations.files.iter().map(|path| path.to_string_lossy().into_owned().into());
-        trial.observations.files = files.collect();
+        trial.observations.files = files.collect_tree();
         let log = trial.history.take_log().expect("a simulated trial keeps its log");
         std::mem::ManuallyDrop::new(trial).with_history(log)
     }
@@ -288,7 +289,7 @@ impl Fork<'_> {
         if !matches!(self.purpose, Purpose::Faults { .. }) {
             let mut servers = lock(&shared.checked_servers);
             servers.extend(ending.checked_servers);
-            servers.sort();
+            servers.compact_sort();
             servers.dedup();
             lock(&shared.live_processes).extend(ending.live_processes);
             merge_columns(&mut lock(&shared.known_columns), ending.known_columns);

@@ -12,6 +12,7 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::collections::{CollectTree as _, CompactSort as _};
 use crate::config::AssignmentStrategy;
 use crate::defect::Defects;
 use crate::ids::TopicName;
@@ -90,7 +91,7 @@ impl Assignor {
 /// survives a restart.
 fn in_order(members: &[Member]) -> Vec<&Member> {
     let mut sorted: Vec<&Member> = members.iter().collect();
-    sorted.sort_by_key(|member| match &member.instance {
+    sorted.compact_sort_by_key(|member| match &member.instance {
         Some(instance) => (false, instance.clone()),
         None => (true, member.id.clone()),
     });
@@ -99,7 +100,7 @@ fn in_order(members: &[Member]) -> Vec<&Member> {
 
 /// Returns an empty assignment for each member.
 fn nothing(members: &[Member]) -> Assignments {
-    members.iter().map(|member| (member.id.clone(), Vec::new())).collect()
+    members.iter().map(|member| (member.id.clone(), Vec::new())).collect_tree()
 }
 
 fn subscribes(member: &Member, topic: &TopicName) -> bool {

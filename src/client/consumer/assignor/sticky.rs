@@ -6,12 +6,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Assignments, Counts, Member, Partition, in_order, subscribes};
+use crate::collections::{CollectTree as _, CompactSort as _};
 
 pub(super) fn assign(members: &[Member], counts: &Counts) -> Assignments {
     let mut plan = Plan::keep(members, counts);
     plan.fill(counts);
     plan.even_out();
-    plan.parts.into_iter().map(|(id, part)| (id, part.into_iter().collect())).collect()
+    plan.parts.into_iter().map(|(id, part)| (id, part.into_iter().collect())).collect_tree()
 }
 
 /// Returns the current owner of each partition: the member that claims it with the highest
@@ -20,7 +21,7 @@ pub(super) fn assign(members: &[Member], counts: &Counts) -> Assignments {
 pub(super) fn owners(members: &[Member]) -> BTreeMap<Partition, Arc<str>> {
     let mut claims: BTreeMap<&Partition, (i32, Option<&Arc<str>>)> = BTreeMap::new();
     for member in members {
-        let owned: BTreeSet<&Partition> = member.owned.iter().collect();
+        let owned: BTreeSet<&Partition> = member.owned.iter().collect_tree();
         for partition in owned {
             let claim = (member.generation, Some(&member.id));
             let best = claims.entry(partition).or_insert(claim);
@@ -32,7 +33,9 @@ pub(super) fn owners(members: &[Member]) -> BTreeMap<Partition, Arc<str>> {
         }
     }
     let clear = claims.into_iter();
-    clear.filter_map(|(partition, (_, owner))| Some((partition.clone(), owner?.clone()))).collect()
+    clear
+        .filter_map(|(partition, (_, owner))| Some((partition.clone(), owner?.clone())))
+        .collect_tree()
 }
 
 /// An assignment under construction.
@@ -47,7 +50,7 @@ impl<'a> Plan<'a> {
     fn keep(members: &'a [Member], counts: &Counts) -> Self {
         let members_in_order = in_order(members);
         let mut parts: BTreeMap<Arc<str>, BTreeSet<Partition>> =
-            members.iter().map(|member| (member.id.clone(), BTreeSet::new())).collect();
+            members.iter().map(|member| (member.id.clone(), BTreeSet::new())).collect_tree();
         for ((topic, partition), owner) in owners(members) {
             let exists = counts.get(&topic).is_some_and(|count| (0..*count).contains(&partition));
             let member = members.iter().find(|member| member.id == owner);
@@ -70,7 +73,7 @@ impl<'a> Plan<'a> {
 
     /// Assigns the partitions without an owner.
     fn fill(&mut self, counts: &Counts) {
-        let kept: BTreeSet<Partition> = self.parts.values().flatten().cloned().collect();
+        let kept: BTreeSet<Partition> = self.parts.values().flatten().cloned().collect_tree();
         for (topic, count) in counts {
             let all = (0..*count).map(|partition| (topic.clone(), partition));
             for partition in all.filter(|partition| !kept.contains(partition)) {
@@ -91,7 +94,7 @@ impl<'a> Plan<'a> {
 
     fn unfair(&self) -> Option<(Arc<str>, Arc<str>, Partition)> {
         let mut most_loaded_first = self.members.clone();
-        most_loaded_first.sort_by_key(|member| core::cmp::Reverse(self.load(member)));
+        most_loaded_first.compact_sort_by_key(|member| core::cmp::Reverse(self.load(member)));
         for from in most_loaded_first {
             let load = self.load(from);
             for partition in self.parts.get(&from.id)?.iter().rev() {

@@ -10,6 +10,7 @@ use super::embedded::{self, PROTOCOL_TYPE, Subscription};
 use super::ownership::{Ownership, Partitions};
 use super::{Context, Outgoing, RequestKind, Sent, error_of, is_passing, leader};
 use crate::client::consumer::assignor::{Counts, Partition};
+use crate::collections::CollectTree as _;
 use crate::error::ErrorCode;
 use crate::ids::TopicName;
 use crate::message::group::{
@@ -384,10 +385,10 @@ impl Classic {
         let Ok(assigned) = embedded::decode_assignment(&response.assignment) else {
             return self.fail(ownership, ErrorCode::InconsistentGroupProtocol);
         };
-        let mut target: Partitions = assigned.into_iter().collect();
+        let mut target: Partitions = assigned.into_iter().collect_tree();
         let given = target.len();
         target.retain(|(topic, _)| self.topics.contains(topic));
-        let leaving: Partitions = ownership.owned().difference(&target).cloned().collect();
+        let leaving: Partitions = ownership.owned().difference(&target).cloned().collect_tree();
         // KIP-429: revoked partitions are assigned in the next rebalance, so this member must
         // rejoin. It also rejoins if the leader assigned a topic that it no longer subscribes to.
         self.rejoin |= !leaving.is_empty() || target.len() < given;

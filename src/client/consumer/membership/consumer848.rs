@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use super::ownership::{Ownership, Partitions};
 use super::{Context, Outgoing, RequestKind, Sent, error_of, is_passing};
 use crate::client::metadata::Metadata;
+use crate::collections::CollectTree as _;
 use crate::config::Setting as _;
 use crate::error::ErrorCode;
 use crate::ids::{TopicId, TopicName};
@@ -110,7 +111,7 @@ impl Consumer848 {
             return;
         }
         let (partitions, ids) = self.named(target, ctx.metadata);
-        let leaving: Partitions = ownership.owned().difference(&partitions).cloned().collect();
+        let leaving: Partitions = ownership.owned().difference(&partitions).cloned().collect_tree();
         if !leaving.is_empty() {
             ownership.give_up(&leaving);
         }

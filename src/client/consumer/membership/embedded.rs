@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::client::consumer::assignor::Partition;
+use crate::collections::CompactSort as _;
 use crate::ids::TopicName;
 use crate::record::schema::{Corrupt, Reader, Writer};
 
@@ -56,7 +57,7 @@ impl Subscription {
         let count = reader.length()?;
         let topics: Result<Vec<TopicName>, Corrupt> = (0..count).map(|_| reader.string()).collect();
         let mut topics = topics?;
-        topics.sort();
+        topics.compact_sort();
         topics.dedup();
         let mut read = Subscription { topics, generation: -1, ..Subscription::default() };
         read.user_data = nullable_blob(&mut reader)?;

@@ -9,13 +9,14 @@ use bytes::Bytes;
 use super::Context;
 use super::embedded::{self, Subscription};
 use crate::client::consumer::assignor::{Assignor, Counts, Member};
+use crate::collections::CollectTree as _;
 use crate::ids::TopicName;
 use crate::message::group::JoinedMember;
 
 /// Returns the topics that any member subscribes to, sorted.
 pub(super) fn topics(members: &[JoinedMember]) -> Vec<TopicName> {
     let all: BTreeSet<TopicName> =
-        members.iter().flat_map(|member| subscription(member).topics).collect();
+        members.iter().flat_map(|member| subscription(member).topics).collect_tree();
     all.into_iter().collect()
 }
 
@@ -25,7 +26,7 @@ pub(super) fn counts(members: &[JoinedMember], ctx: &Context<'_>) -> Counts {
         let count = count(&topic, ctx)?;
         Some((topic, count))
     });
-    known.collect()
+    known.collect_tree()
 }
 
 fn count(topic: &TopicName, ctx: &Context<'_>) -> Option<i32> {

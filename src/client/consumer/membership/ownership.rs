@@ -9,6 +9,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::client::consumer::assignor::Partition;
+use crate::collections::CollectTree as _;
 use crate::op::{GroupMetadata, Rebalance};
 
 pub(crate) type Partitions = BTreeSet<Partition>;
@@ -82,7 +83,7 @@ impl Ownership {
     /// immediately.
     pub fn give_up(&mut self, partitions: &Partitions) {
         assert!(self.revocation == Revocation::None, "only one revocation may be in progress");
-        let leaving: Partitions = self.owned.intersection(partitions).cloned().collect();
+        let leaving: Partitions = self.owned.intersection(partitions).cloned().collect_tree();
         for partition in leaving {
             if self.known.contains(&partition) {
                 self.revoking.insert(partition);

@@ -7,18 +7,19 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Subscribers, Targets};
+use crate::collections::{CollectTree as _, CompactSort as _};
 use crate::ids::TopicId;
 
 pub(super) fn assign(subscribers: &Subscribers<'_>, topics: &BTreeMap<TopicId, i32>) -> Targets {
     let empty = |id: &Arc<str>| (id.clone(), super::Partitions::new());
-    let mut targets: Targets = subscribers.keys().map(empty).collect();
+    let mut targets: Targets = subscribers.keys().map(empty).collect_tree();
     for (topic, partitions) in topics {
         let eligible = subscribers.iter().filter(|(_, member)| member.topics.contains(topic));
         let mut eligible: Vec<_> = eligible.collect();
         if eligible.is_empty() {
             continue;
         }
-        eligible.sort_by_key(|(_, member)| &member.sort_key);
+        eligible.compact_sort_by_key(|(_, member)| &member.sort_key);
         let members = i32::try_from(eligible.len()).expect("the member count fits in i32");
         let least = partitions / members;
         let more = partitions % members;

@@ -6,6 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Subscribers, Targets};
+use crate::collections::CollectTree as _;
 use crate::ids::TopicId;
 
 /// The new target assignments, and the members ordered by partition count.
@@ -19,16 +20,16 @@ pub(super) fn assign(subscribers: &Subscribers<'_>, topics: &BTreeMap<TopicId, i
     let mut left: BTreeSet<(TopicId, i32)> = topics
         .iter()
         .flat_map(|(topic, partitions)| (0..*partitions).map(|partition| (*topic, partition)))
-        .collect();
+        .collect_tree();
     let mut targets = Targets::new();
     for (id, member) in subscribers {
         let kept = member.had.iter().filter(|(topic, _)| member.topics.contains(topic));
         // If several members had a partition, only the first keeps it, because it is then removed
         // from `left`.
-        let kept = kept.filter(|partition| left.remove(partition)).copied().collect();
+        let kept = kept.filter(|partition| left.remove(partition)).copied().collect_tree();
         targets.insert(id.clone(), kept);
     }
-    let by_load = targets.iter().map(|(id, target)| (target.len(), id.clone())).collect();
+    let by_load = targets.iter().map(|(id, target)| (target.len(), id.clone())).collect_tree();
     let mut scale = Balancer { subscribers, targets, by_load };
     for partition in left {
         if let Some((_, id)) = scale.lightest(partition.0) {

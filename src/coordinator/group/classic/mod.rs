@@ -22,6 +22,7 @@ use strum::IntoStaticStr;
 
 use super::embedded;
 use super::record::{ClassicMemberValue, ClassicValue};
+use crate::collections::CollectTree as _;
 use crate::error::ErrorCode;
 use crate::event::GroupMemberNote;
 use crate::message::commit::Committer;
@@ -126,7 +127,10 @@ impl ClassicGroup {
 
     /// Returns the current assignment of each member.
     pub(super) fn assignments(&self) -> BTreeMap<Arc<str>, Bytes> {
-        self.members.iter().map(|(id, member)| (id.clone(), member.assignment.clone())).collect()
+        self.members
+            .iter()
+            .map(|(id, member)| (id.clone(), member.assignment.clone()))
+            .collect_tree()
     }
 
     pub(super) fn is_empty(&self) -> bool {

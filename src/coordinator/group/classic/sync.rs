@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{ClassicGroup, ClassicMember, State};
+use crate::collections::CollectTree as _;
 use crate::coordinator::ClientRequest;
 use crate::coordinator::group::deadlines::Timer;
 use crate::coordinator::group::groups::Groups;
@@ -63,7 +64,7 @@ impl Groups {
         let name = &sync.group;
         let Some(classic) = self.classic(name) else { return };
         let mut assignments: BTreeMap<Arc<str>, Bytes> =
-            classic.members.keys().map(|id| (id.clone(), Bytes::new())).collect();
+            classic.members.keys().map(|id| (id.clone(), Bytes::new())).collect_tree();
         for (id, assignment) in &sync.assignments {
             if let Some(slot) = assignments.get_mut(id) {
                 *slot = assignment.clone();

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use super::reconcile::{ReconcileInput, reconcile};
 use super::{ConsumerGroup, ConsumerMember, LEAVE_STATIC_MEMBER_EPOCH, Partitions, found};
+use crate::collections::CollectTree as _;
 use crate::coordinator::group::assignor::{self, Subscriber};
 use crate::coordinator::group::record::{ConsumerRecord, CurrentValue, Held, MemberValue};
 use crate::coordinator::pattern;
@@ -192,7 +193,7 @@ impl<'a> GroupDraft<'a> {
         let same = now.eq(group.topics.iter().map(|(name, topic)| (name, *topic)));
         if !same {
             let now = found(group.subscribed.keys(), image);
-            let topics = now.map(|(name, topic)| (name.clone(), topic)).collect();
+            let topics = now.map(|(name, topic)| (name.clone(), topic)).collect_tree();
             self.push(ConsumerRecord::Topics(Some(topics)));
         }
         if force || !same {
@@ -207,7 +208,7 @@ impl<'a> GroupDraft<'a> {
         if group.epoch == group.target_epoch {
             return false;
         }
-        let topics: BTreeMap<_, _> = group.topics.values().copied().collect();
+        let topics: BTreeMap<_, _> = group.topics.values().copied().collect_tree();
         let subscribers = group.members.iter().map(|(id, member)| {
             let subscriber = Subscriber {
                 sort_key: member.about.instance.clone().unwrap_or_else(|| id.clone()),
@@ -216,7 +217,7 @@ impl<'a> GroupDraft<'a> {
             };
             (id.clone(), subscriber)
         });
-        let subscribers: BTreeMap<_, _> = subscribers.collect();
+        let subscribers: BTreeMap<_, _> = subscribers.collect_tree();
         let targets = assignor::assign(group.assignor(), &subscribers, &topics);
         let changed = targets
             .into_iter()
@@ -272,7 +273,7 @@ impl ConsumerGroup {
 /// Returns the same partitions with assignment epoch 0, the epoch at which a replacement member
 /// starts.
 fn since_zero(held: &Held) -> Held {
-    held.keys().map(|partition| (*partition, 0)).collect()
+    held.keys().map(|partition| (*partition, 0)).collect_tree()
 }
 
 /// Validates the member epoch in a heartbeat.

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use super::draft::{Caller, GroupDraft};
 use super::{ConsumerGroup, ConsumerMember, LEAVE_STATIC_MEMBER_EPOCH, Partitions};
+use crate::collections::CollectTree as _;
 use crate::coordinator::group::assignor;
 use crate::coordinator::group::deadlines::Timer;
 use crate::coordinator::group::groups::{Groups, Kind};
@@ -79,7 +80,7 @@ impl Groups {
         base.check_capacity(id, step)?;
         let owned = request.owned.as_ref().map(|owned| -> Partitions {
             let each = owned.iter().flat_map(|(topic, list)| list.iter().map(|at| (*topic, *at)));
-            each.collect()
+            each.collect_tree()
         });
         let owned = owned.as_ref();
         let before = base.members.get(id).map(|member| member.current.clone());
@@ -187,7 +188,7 @@ fn updated_metadata(
         metadata.rebalance_timeout = timeout;
     }
     if let Some(topics) = &request.subscribed_topics {
-        metadata.topics = topics.iter().cloned().collect();
+        metadata.topics = topics.iter().cloned().collect_tree();
     }
     if let Some(pattern) = &request.subscribed_regex {
         metadata.pattern = Some(pattern.clone()).filter(|pattern| !pattern.is_empty());

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{ConsumerGroup, ConsumerMember};
+use crate::collections::CollectTree as _;
 use crate::coordinator::Context;
 use crate::coordinator::group::classic::{ClassicGroup, ClassicMember, State};
 use crate::coordinator::group::deadlines::Timer;
@@ -65,8 +66,8 @@ impl ClassicGroup {
         for (id, member) in &self.members {
             let metadata = member.member_metadata(protocol.as_deref())?;
             let has = owners.iter().filter(|(_, (_, owner))| *owner == id);
-            let target: Partitions = has.map(|(partition, _)| *partition).collect();
-            let assigned: Held = target.iter().map(|partition| (*partition, epoch)).collect();
+            let target: Partitions = has.map(|(partition, _)| *partition).collect_tree();
+            let assigned: Held = target.iter().map(|partition| (*partition, epoch)).collect_tree();
             let current = CurrentValue {
                 epoch,
                 previous_epoch: epoch,

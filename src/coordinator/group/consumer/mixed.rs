@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use super::draft::{Caller, GroupDraft};
 use super::{ConsumerGroup, ConsumerMember, Partitions};
+use crate::collections::CollectTree as _;
 use crate::coordinator::ClientRequest;
 use crate::coordinator::group::deadlines::Timer;
 use crate::coordinator::group::embedded::{self, CONSUMER};
@@ -295,7 +296,7 @@ impl ConsumerGroup {
 
 fn found(named: &[(TopicName, i32)], image: &Image) -> Partitions {
     let found = named.iter().filter_map(|(name, at)| Some((*image.names.get(name)?, *at)));
-    found.collect()
+    found.collect_tree()
 }
 
 fn member_metadata(join: &JoinGroupRequest, subscription: embedded::Subscription) -> MemberValue {

@@ -26,6 +26,7 @@ use core::cmp::Ordering;
 use super::record::{
     ConsumerRecord, CurrentValue, Held, MemberState, MemberValue, Partitions, PatternValue, Record,
 };
+use crate::collections::CollectTree as _;
 use crate::defect::{Defect, Defects};
 use crate::error::ErrorCode;
 use crate::event::GroupMemberNote;
@@ -157,7 +158,7 @@ impl ConsumerGroup {
         let matched = metadata.pattern.as_ref().and_then(|pattern| self.patterns.get(pattern));
         let matched = matched.into_iter().flat_map(|found| &found.topics);
         let names = metadata.topics.iter().chain(matched);
-        names.filter_map(|name| self.topics.get(name)).map(|(topic, _)| *topic).collect()
+        names.filter_map(|name| self.topics.get(name)).map(|(topic, _)| *topic).collect_tree()
     }
 
     fn unsubscribe(&mut self, id: &str, metadata: &MemberValue) {

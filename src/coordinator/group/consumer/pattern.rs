@@ -6,6 +6,7 @@ use alloc::sync::Arc;
 
 use super::ConsumerGroup;
 use super::draft::GroupDraft;
+use crate::collections::CollectTree as _;
 use crate::coordinator::group::Step;
 use crate::coordinator::group::deadlines::Timer;
 use crate::coordinator::group::groups::Groups;
@@ -22,7 +23,7 @@ impl Groups {
     ) {
         let Some(consumer) = self.consumer(name) else { return };
         let patterns = consumer.members.values().filter_map(|member| member.about.pattern.clone());
-        let patterns: BTreeSet<Arc<str>> = patterns.collect();
+        let patterns: BTreeSet<Arc<str>> = patterns.collect_tree();
         if patterns.is_empty() {
             return;
         }
@@ -31,7 +32,8 @@ impl Groups {
         for pattern in patterns {
             let Ok(regex) = pattern::compile(&pattern) else { continue };
             let topics = image.names.keys().filter(|topic| regex.is_match(topic)).cloned();
-            let value = PatternValue { topics: topics.collect(), timestamp: step.ctx.now.wall };
+            let value =
+                PatternValue { topics: topics.collect_tree(), timestamp: step.ctx.now.wall };
             let known = draft.group().patterns.get(&pattern);
             if known.is_none_or(|known| known.topics != value.topics) {
                 draft.push(ConsumerRecord::Pattern(pattern, Some(value)));

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
 use std::path::{Path, PathBuf};
 
+use seedlog::collections::CompactSort as _;
 use seedlog_config_files::MAX_BYTES;
 
 pub use self::question::Question;
@@ -160,7 +161,7 @@ impl Assumptions {
         all.extend(matching.cloned());
         all.retain(is_relevant);
         // The most specific statement about a setting is the last.
-        all.sort_by_key(|assumption| assumption.place.line.is_some());
+        all.compact_sort_by_key(|assumption| assumption.place.line.is_some());
         self.used.extend(all.iter().cloned());
         all
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use seedlog::collections::CollectTree as _;
 use seedlog_config_files::{ConfigFile, ContentKind, Entry, Format, Origin, Scope, Topic, Value};
 
 use super::survey::{Found, Group, file_name, normalized};
@@ -69,7 +70,8 @@ pub fn with_topics<'a>(clusters: &[Group<'a>], topic_files: &[&'a Found]) -> Vec
     let layer = |index: usize| Layer { group: clusters[index].clone(), topics: BTreeSet::new() };
     let mut layers: Vec<Vec<Layer>> = (0..clusters.len()).map(|it| vec![layer(it)]).collect();
     for found @ Found { input, files, .. } in topic_files {
-        let topics: BTreeSet<Scope> = files.iter().flat_map(|file| file.scopes.clone()).collect();
+        let topics: BTreeSet<Scope> =
+            files.iter().flat_map(|file| file.scopes.clone()).collect_tree();
         for index in nearest(input.name.as_ref(), clusters) {
             let layers = &mut layers[index];
             let free = layers.iter().position(|layer| layer.topics.is_disjoint(&topics));
@@ -128,7 +130,7 @@ impl Usage {
                 assumed(Scope::Consumer, "isolation.level", "read_committed"),
             ]);
         }
-        let scopes = content.entries.iter().map(|entry| entry.scope.clone()).collect();
+        let scopes = content.entries.iter().map(|entry| entry.scope.clone()).collect_tree();
         servers.add_file(File::new(content, scopes, Client::Java))?;
         Ok(servers)
     }

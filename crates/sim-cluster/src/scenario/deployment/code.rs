@@ -7,6 +7,7 @@ mod settings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use seedlog::collections::CollectTree as _;
 use seedlog_config_files::{Format, MAX_BYTES, Note, Origin, Scope};
 pub use seedlog_source_settings::is_source_file;
 use seedlog_source_settings::{
@@ -117,7 +118,7 @@ impl Code {
             }
         }
         let files = paths.iter().filter(|path| is_framework_file(path));
-        let with_files = files.flat_map(|path| path.ancestors()).map(PathBuf::from).collect();
+        let with_files = files.flat_map(|path| path.ancestors()).map(PathBuf::from).collect_tree();
         let mut findings = seedlog_source_settings::scan(&inputs, &options.variables);
         findings.clients.retain_mut(|client| assumptions.complete(client));
         Code { findings, unreadable, with_files }

@@ -32,6 +32,7 @@ mod unread;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::config::{
     AppConfig, BrokerConfig, ConsumerConfig, ProducerConfig, SettingError, TopicConfig,
     closest_name,
@@ -176,7 +177,7 @@ impl Deployment {
     /// Reads the files again with each profile that activates a file that was skipped.
     fn add_named_profiles(&mut self, options: &Options) -> Result<(), Error> {
         let all = self.files.iter().flat_map(|file| file.content.other_profiles.clone());
-        for profile in all.collect::<BTreeSet<String>>() {
+        for profile in all.collect_tree::<BTreeSet<String>>() {
             let is_skipped = |name: &String| {
                 name.contains(&profile)
                     && self.files.iter().all(|file| !file.content.names.contains(name))
@@ -312,7 +313,9 @@ impl Deployment {
         }
         let mut entries = content.entries.clone();
         // A setting for one client takes precedence over a setting for all of them.
-        entries.sort_by_key(|it| (it.scope != Scope::Clients, plain::prefix(&it.name).0.is_some()));
+        entries.compact_sort_by_key(|it| {
+            (it.scope != Scope::Clients, plain::prefix(&it.name).0.is_some())
+        });
         self.files.push(file);
         entries.iter().try_for_each(|entry| self.add_entry(entry))
     }
@@ -506,7 +509,7 @@ impl Deployment {
         let describe = |name: &str| {
             let files = || all().filter(|file| file.content.names.iter().any(|it| it == name));
             let sections: BTreeSet<Section> =
-                files().flat_map(|it| &it.scopes).filter_map(section).collect();
+                files().flat_map(|it| &it.scopes).filter_map(section).collect_tree();
             let names: Vec<&str> = sections.iter().map(|section| section.name()).collect();
             let library = files().find(|file| file.has_client()).and_then(File::library);
             let list = match &names[..] {

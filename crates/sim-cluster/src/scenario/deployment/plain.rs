@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use seedlog::collections::CollectTree as _;
 use seedlog_config_files::{ConfigFile, Entry, Format, Scope};
 
 use super::{ANY_TOPIC, File};
@@ -93,7 +94,7 @@ pub(super) fn scopes(file: &ConfigFile, client: Client) -> BTreeSet<Scope> {
         other @ (Scope::Flat | Scope::Clients | Scope::Producer | Scope::Consumer)
         | other @ (Scope::Streams | Scope::Broker | Scope::Topic(_)) => other.clone(),
     });
-    let mut scopes: BTreeSet<Scope> = named.chain(file.roles.iter().cloned()).collect();
+    let mut scopes: BTreeSet<Scope> = named.chain(file.roles.iter().cloned()).collect_tree();
     scopes.extend(file.brokers.iter().map(|_| Scope::Broker));
     if scopes.remove(&Scope::Flat) {
         scopes.extend(plain_scopes(file, client));

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use seedlog::collections::CompactSort as _;
 use seedlog_config_files::{Cache, ContentKind, Origin, Scope};
 
 use super::clusters::{self, Usage};
@@ -268,7 +269,7 @@ impl Repository {
         for found in code.applications(frameworks, assumptions) {
             let mut files =
                 Vec::from_iter(found.files.iter().flat_map(|file| file.content.names.clone()));
-            files.sort();
+            files.compact_sort();
             files.dedup();
             let name = found.directory.display().to_string();
             let application = self.entry(Subject::Application, &name, &found.kind, files);

@@ -1,5 +1,6 @@
 //! Says where the values that decide a check come from.
 
+use seedlog::collections::CompactSort as _;
 use seedlog::config::{AcksSetting, OffsetReset};
 use seedlog_config_files::Scope;
 
@@ -95,7 +96,9 @@ impl Deployment {
             }
         }
         let order = ["topic", "broker", "producer", "consumer", "listener", "Streams"];
-        all.sort_by_key(|source| order.iter().position(|section| *section == source.section));
+        all.compact_sort_by_key(|source| {
+            order.iter().position(|section| *section == source.section)
+        });
         all
     }
 

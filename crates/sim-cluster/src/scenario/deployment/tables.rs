@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::CollectTree as _;
 use seedlog_config_files::{Format, Origin, Scope, Topic};
 use toml::{Table, Value};
 
@@ -231,7 +232,8 @@ impl Builder<'_> {
             }
         }
         let ids = topics.iter().flat_map(|topic| topic.assignments.iter().flatten().copied());
-        let ids: BTreeMap<i32, u32> = ids.collect::<BTreeSet<_>>().into_iter().zip(1..).collect();
+        let ids: BTreeMap<i32, u32> =
+            ids.collect_tree::<BTreeSet<_>>().into_iter().zip(1..).collect_tree();
         let factors = broker.iter().filter(|(name, _)| name.ends_with("replication.factor"));
         let factors = factors.filter_map(|(_, it)| u32::try_from(it.as_integer()?).ok());
         let needed = topics.iter().filter_map(|it| it.replicas).chain(factors);
@@ -315,7 +317,7 @@ impl Builder<'_> {
             let numbers = |replicas: &Vec<i32>| replicas.iter().map(|id| ids[id]).collect();
             let assignments: Vec<Vec<u32>> = topic.assignments.iter().map(numbers).collect();
             entry.insert("assignments".into(), assignments.into());
-            let used: BTreeSet<i32> = topic.assignments.iter().flatten().copied().collect();
+            let used: BTreeSet<i32> = topic.assignments.iter().flatten().copied().collect_tree();
             if used.iter().any(|id| i64::from(*id) != i64::from(ids[id])) {
                 let names: Vec<_> =
                     used.iter().map(|id| format!("b{} is broker {id}", ids[id])).collect();

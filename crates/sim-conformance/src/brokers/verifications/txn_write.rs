@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use seedlog::broker::Broker;
+use seedlog::collections::CollectTree as _;
 use seedlog::coordinator::shard_of;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{PartitionId, ProducerEpoch, ProducerId};
@@ -74,7 +75,8 @@ pub fn producers(request: &Request) -> Vec<ProducerId> {
 /// Returns whether a request has batches of several transactions.
 pub fn is_mixed(request: &Request) -> bool {
     let Request::Produce(produce) = request else { return false };
-    let sessions: BTreeSet<Session> = produce.partitions.iter().filter_map(session_of).collect();
+    let sessions: BTreeSet<Session> =
+        produce.partitions.iter().filter_map(session_of).collect_tree();
     produce.transactional_id.is_some() && sessions.len() > 1
 }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::config::AssignmentStrategy;
 use seedlog::ids::TopicName;
 use seedlog::message::group::JoinedMember;
@@ -46,7 +47,7 @@ pub fn assign(by: AssignmentStrategy, members: &[JoinedMember], counts: &Counts)
         shares.push(Assignee { member, subscription, given: Partitions::new() });
     }
     // Static members come first, sorted by instance id (KIP-345).
-    shares.sort_by_key(|Assignee { member, .. }| {
+    shares.compact_sort_by_key(|Assignee { member, .. }| {
         (member.instance.is_none(), Arc::clone(member.instance.as_ref().unwrap_or(&member.member)))
     });
     let each = |(topic, count): (&TopicName, &usize)| {
@@ -70,14 +71,14 @@ pub fn assign(by: AssignmentStrategy, members: &[JoinedMember], counts: &Counts)
                 || owner(&shares, it) == Some(index)
         };
         let partitions = share.given.iter().filter(|it| !is_cooperative || is_free(it));
-        let partitions: Partitions = partitions.cloned().collect();
+        let partitions: Partitions = partitions.cloned().collect_tree();
         let is_static = share.member.instance.is_some();
         let is_interim =
             is_cooperative && is_static && !share.subscription.owned.is_subset(&partitions);
         (Arc::clone(&share.member.member), Assignment { partitions, is_interim }.write())
     };
     let mut assignments: Assignments = shares.iter().enumerate().map(assignment).collect();
-    assignments.sort();
+    assignments.compact_sort();
     assignments
 }
 
@@ -139,7 +140,7 @@ fn assign_sticky(shares: &mut [Assignee<'_>], all: &[Partition]) {
     }
     let imbalance = |shares: &[Assignee<'_>]| {
         let mut by_load: Vec<_> = shares.iter().map(|it| &it.given).enumerate().collect();
-        by_load.sort_by_key(|(_, given)| Reverse(given.len()));
+        by_load.compact_sort_by_key(|(_, given)| Reverse(given.len()));
         by_load.into_iter().find_map(|(from, given)| {
             given.iter().rev().find_map(|partition| {
                 let to = least_loaded(shares, partition)?;

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::config::AssignmentStrategy;
 use seedlog::error::ErrorCode;
 use seedlog::ids::TopicName;
@@ -57,7 +58,7 @@ impl Member {
 
     fn counts(&self, view: &View) -> Counts {
         let count = |it: &TopicName| Some((it.clone(), view.topic(it)?.leaders.len()));
-        self.round.group_topics.iter().filter_map(count).collect()
+        self.round.group_topics.iter().filter_map(count).collect_tree()
     }
 
     pub(super) fn advance_rebalance(&mut self, view: &View) {
@@ -247,7 +248,7 @@ impl Member {
         let leads = response.leader == response.member;
         let members = response.members.iter().filter(|_| leads);
         let subscriptions = members.filter_map(|it| Subscription::read(&it.subscription));
-        self.round.group_topics = subscriptions.flat_map(|it| it.topics).collect();
+        self.round.group_topics = subscriptions.flat_map(|it| it.topics).collect_tree();
         // KIP-814: a static leader may skip the assignment and keep the previous one.
         self.round.counts = (leads && response.skip_assignment).then(|| self.counts(view));
         self.stage = match leads && !response.skip_assignment {
@@ -262,7 +263,7 @@ impl Member {
             return self.loses_membership(ErrorCode::InconsistentGroupProtocol);
         };
         let subscribed = partitions.iter().filter(|(topic, _)| self.topics.contains(topic));
-        let target: Partitions = subscribed.cloned().collect();
+        let target: Partitions = subscribed.cloned().collect_tree();
         // KIP-429: partitions that are revoked or not subscribed go to another member in the next
         // rebalance.
         let leaves_some = !self.ownership.owned.is_subset(&target) || target != partitions;

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{CallId, ConnId, NodeId, TopicName};
 use seedlog::message::{Api, Request, Response};
@@ -59,7 +60,7 @@ impl Consumer {
         if is_first {
             self.auto_at = now + self.config.auto_commit_interval;
         }
-        self.member.subscribes(to.iter().cloned().collect(), now);
+        self.member.subscribes(to.iter().cloned().collect_tree(), now);
         self.watches();
         Ok(())
     }

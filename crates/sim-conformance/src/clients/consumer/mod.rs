@@ -19,6 +19,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use seedlog::client::consumer::ConsumerSetup;
+use seedlog::collections::CollectTree as _;
 use seedlog::config::ConsumerConfig;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{
@@ -152,7 +153,7 @@ impl Consumer {
             }
             Op::Assign(partitions) if !self.member.is_subscribed() => {
                 self.auto_at = now + self.config.auto_commit_interval;
-                self.reads(partitions.iter().cloned().collect());
+                self.reads(partitions.iter().cloned().collect_tree());
                 Ok(Some(Outcome::Done))
             }
             Op::Seek { topic, partition, to } => {

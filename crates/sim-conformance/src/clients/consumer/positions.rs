@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::config::{ConsumerConfig, IsolationLevel, OffsetReset};
 use seedlog::error::ErrorCode;
 use seedlog::ids::{LeaderEpoch, NodeId, Offset, TopicId, TopicRef};
@@ -64,7 +65,7 @@ impl Consumer {
 
     pub(super) fn watches(&mut self) {
         let read = self.readings.keys().map(|(topic, _)| topic);
-        self.view.watches(self.member.needs().chain(read).cloned().collect());
+        self.view.watches(self.member.needs().chain(read).cloned().collect_tree());
     }
 
     pub(super) fn update_leaders(&mut self, now: Instant) {

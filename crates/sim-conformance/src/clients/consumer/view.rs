@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::CollectTree as _;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{ConnId, Endpoint, LeaderEpoch, NodeId, TopicId, TopicName, TopicRef};
 use seedlog::message::Response;
@@ -138,7 +139,8 @@ impl View {
 
     /// Applies a response, and returns whether it changed anything.
     fn learns(&mut self, response: &MetadataResponse) -> bool {
-        let brokers = response.brokers.iter().map(|it| (it.node, it.endpoint.clone())).collect();
+        let brokers =
+            response.brokers.iter().map(|it| (it.node, it.endpoint.clone())).collect_tree();
         let mut is_changed = self.brokers != brokers || self.controller != response.controller;
         self.brokers = brokers;
         self.controller = response.controller;

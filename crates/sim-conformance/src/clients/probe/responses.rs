@@ -2,6 +2,7 @@
 //! that only another implementation or a faulty broker would produce.
 
 use bytes::Bytes;
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::error::ErrorCode as E;
 use seedlog::ids::{
     Endpoint, LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, TopicId, TopicName, TopicRef,
@@ -195,7 +196,8 @@ impl ResponseGenerator<'_> {
         match (request, response) {
             (Request::JoinGroup(join), Response::JoinGroup(reply)) => self.joined(join, reply),
             (_, Response::SyncGroup(reply)) => {
-                let partitions = self.clone.partitions(&self.brokers.topics).into_iter().collect();
+                let partitions =
+                    self.clone.partitions(&self.brokers.topics).into_iter().collect_tree();
                 let bytes = Assignment { partitions, is_interim: self.is_rare() }.write();
                 reply.assignment = self.cut(bytes);
             }
@@ -212,7 +214,7 @@ impl ResponseGenerator<'_> {
                 let topics = self.clone.some(&self.brokers.topics);
                 let mut all: Vec<_> =
                     topics.iter().map(|it| (self.id(it), self.clone.some(&[0, 1, 2]))).collect();
-                all.sort();
+                all.compact_sort();
                 all.dedup_by_key(|(id, _)| *id);
                 reply.assignment = self.clone.rng.chance(1, 2).then_some(all);
             }
@@ -261,11 +263,12 @@ impl ResponseGenerator<'_> {
         for name in ["a", "b", "x", "y"].into_iter().skip(self.clone.rng.index(4)) {
             let clone = &mut *self.clone;
             let topics = &self.brokers.topics;
-            let had = (clone.partitions(topics).into_iter().collect(), clone.rng.pick(&[-1, 0, 1]));
+            let had =
+                (clone.partitions(topics).into_iter().collect_tree(), clone.rng.pick(&[-1, 0, 1]));
             let subscription = Subscription {
-                topics: clone.some(topics).into_iter().collect(),
+                topics: clone.some(topics).into_iter().collect_tree(),
                 memory: clone.rng.chance(1, 2).then_some(had),
-                owned: clone.partitions(topics).into_iter().collect(),
+                owned: clone.partitions(topics).into_iter().collect_tree(),
                 generation: clone.rng.pick(&[-1, 0, 1]),
             };
             let instance = clone.rng.chance(1, 3).then(|| name.into());

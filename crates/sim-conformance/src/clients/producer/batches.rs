@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use seedlog::collections::CollectTree as _;
 use seedlog::config::Partitioner;
 use seedlog::ids::{ProducerEpoch, ProducerId};
 use seedlog::message::Request;
@@ -143,7 +144,7 @@ impl Sends {
             let is_same = send.first?.1 == *partition && send.record().topic == *topic;
             is_same.then_some(location.correlation)
         });
-        requests.collect::<BTreeSet<_>>().len()
+        requests.collect_tree::<BTreeSet<_>>().len()
     }
 
     /// Tracks the records of a batch. Returns `true` if none of them was sent before.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use seedlog::collections::CollectTree as _;
 use seedlog::coordinator::Requester;
 use seedlog::coordinator::group::view::{ClassicMember, State, Timer, Waiting};
 use seedlog::error::ErrorCode;
@@ -225,9 +226,9 @@ impl Model<'_> {
     }
 
     fn assign(&mut self, request: &SyncGroupRequest) {
-        let given: BTreeMap<_, _> = request.assignments.iter().cloned().collect();
+        let given: BTreeMap<_, _> = request.assignments.iter().cloned().collect_tree();
         let part = |id: &Id| (id.clone(), given.get(id).cloned().unwrap_or_default());
-        let assignments = Arc::new(self.classic.members.keys().map(part).collect());
+        let assignments = Arc::new(self.classic.members.keys().map(part).collect_tree());
         // A generation has only one assignment.
         let is_second = self.assigning.values().any(|it| {
             matches!(it, Waiting::Assigned { generation, assignments: first, .. }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::coordinator::group::view::{
     ConsumerGroup, CurrentValue, MemberState, MemberValue, PatternValue, Timer,
 };
@@ -45,7 +46,8 @@ fn is_valid(request: &Heartbeat) -> bool {
 }
 
 fn member_value(request: &Heartbeat, old: MemberValue) -> MemberValue {
-    let topics = request.subscribed_topics.as_ref().map(|topics| topics.iter().cloned().collect());
+    let topics =
+        request.subscribed_topics.as_ref().map(|topics| topics.iter().cloned().collect_tree());
     MemberValue {
         instance: request.instance.clone().or(old.instance),
         rack: request.rack.clone().or(old.rack),
@@ -137,7 +139,7 @@ impl Model<'_> {
         }
         self.check_capacity(&group, id)?;
         let owned: Option<Partitions> = request.owned.as_ref().map(|topics| {
-            topics.iter().flat_map(|(topic, all)| all.iter().map(|it| (*topic, *it))).collect()
+            topics.iter().flat_map(|(topic, all)| all.iter().map(|it| (*topic, *it))).collect_tree()
         });
         let before = group.members.get(id).map(|member| member.current.clone());
         let succeeds = admit(&mut group, request, owned.as_ref())?;
@@ -238,7 +240,7 @@ impl Model<'_> {
 
     fn patterns(&self) -> BTreeSet<Id> {
         let members = self.consumer.iter().flat_map(|group| group.members.values());
-        members.filter_map(|member| member.about.pattern.clone()).collect()
+        members.filter_map(|member| member.about.pattern.clone()).collect_tree()
     }
 
     pub(super) fn expect_patterns(&mut self) {
@@ -255,7 +257,7 @@ impl Model<'_> {
         self.set(Timer::Patterns(self.name.clone()), PATTERN_REFRESH_INTERVAL);
         for name in patterns {
             let topics = self.image.names.keys().filter(|topic| pattern::matches(&name, topic));
-            let topics = topics.cloned().collect();
+            let topics = topics.cloned().collect_tree();
             if group.patterns.get(&name).is_none_or(|known| known.topics != topics) {
                 group.patterns.insert(name, PatternValue { topics, timestamp: self.now.wall });
             }

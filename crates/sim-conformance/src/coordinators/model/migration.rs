@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::config::MigrationPolicy;
 use seedlog::coordinator::group::view::{
     ClassicGroup, ClassicMember, ClassicMetadata, ConsumerGroup, ConsumerMember, MemberState,
@@ -62,8 +63,8 @@ impl Model<'_> {
             member.current.epoch = *generation;
             member.current.previous_epoch = *generation;
         }
-        claims.sort();
-        let owners: BTreeMap<_, _> = claims.into_iter().map(|(_, id, it)| (it, id)).collect();
+        claims.compact_sort();
+        let owners: BTreeMap<_, _> = claims.into_iter().map(|(_, id, it)| (it, id)).collect_tree();
         for ((name, partition), id) in owners {
             let Some(topic) = self.image.names.get(&name) else { continue };
             let member = member_mut(&mut group, id);

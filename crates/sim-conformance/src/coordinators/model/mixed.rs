@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::coordinator::group::view::{
     ClassicMetadata, ConsumerGroup, ConsumerMember, MemberState, MemberValue,
 };
@@ -58,7 +59,7 @@ impl Model<'_> {
             embedded::subscription(bytes).map_err(|_| ErrorCode::InconsistentGroupProtocol)?;
         let owned = subscription.owned.iter();
         let owned: Partitions =
-            owned.filter_map(|(name, at)| Some((*self.image.names.get(name)?, *at))).collect();
+            owned.filter_map(|(name, at)| Some((*self.image.names.get(name)?, *at))).collect_tree();
         // A removed member that still claims partitions must receive an error.
         if !is_new && (request.instance.is_some() || !owned.is_empty()) {
             identify(&group, &id, request.instance.as_ref())?;

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::config::BrokerConfig;
 use seedlog::coordinator::Requester;
 use seedlog::coordinator::group::view::{
@@ -91,7 +92,7 @@ fn assigning(inside: CoordinatorView<'_>, name: &Id) -> BTreeMap<(Offset, u64), 
         .iter()
         .filter(|(_, it)| is_for_group(it))
         .map(|(key, it)| (*key, it.clone()))
-        .collect()
+        .collect_tree()
 }
 
 fn ids(group: &Group) -> Vec<&Id> {
@@ -124,7 +125,7 @@ impl<'a> Model<'a> {
                 || owner(timer, name).is_some()
         };
         let timers = before.timers.iter().filter(|(timer, _)| is_for_group(timer));
-        let timers = timers.map(|(timer, at)| (timer.clone(), *at)).collect();
+        let timers = timers.map(|(timer, at)| (timer.clone(), *at)).collect_tree();
         let (classic, consumer) = match group.kind {
             Kind::Classic(classic) => (classic, None),
             Kind::Consumer(consumer) => (ClassicGroup::default(), Some(consumer)),

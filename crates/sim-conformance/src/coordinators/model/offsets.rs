@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::coordinator::group::view::{Commit, ConsumerGroup, Offsets, State};
 use seedlog::error::ErrorCode;
 use seedlog::ids::{ProducerId, TopicId, TopicName, TopicRef};
@@ -218,7 +219,7 @@ impl Model<'_> {
         };
         let partitions: Vec<_> = request.partitions.iter().map(verdict).collect();
         let gone = partitions.iter().filter(|it| it.2.is_ok()).map(|it| (it.0.clone(), it.1));
-        self.forget(&gone.collect())?;
+        self.forget(&gone.collect_tree())?;
         let response = OffsetDeleteResponse { error: ErrorCode::None, partitions };
         self.durable(Response::OffsetDelete(response))
     }
@@ -245,7 +246,7 @@ impl Model<'_> {
             .map(|(partition, _)| partition)
             .filter(|it| !exists(it))
             .cloned()
-            .collect()
+            .collect_tree()
     }
 
     /// Expires offsets (KIP-211). In an empty classic group they age from when the last member
@@ -268,8 +269,13 @@ impl Model<'_> {
                 && self.offsets.pending.values().all(|staged| !staged.contains_key(*partition))
                 && !self.is_subscribed(&partition.0)
         };
-        let expired =
-            self.offsets.committed.iter().filter(is_expired).map(|(it, _)| it.clone()).collect();
+        let expired = self
+            .offsets
+            .committed
+            .iter()
+            .filter(is_expired)
+            .map(|(it, _)| it.clone())
+            .collect_tree();
         let _written = self.forget(&expired);
         if is_empty && self.offsets == Offsets::default() && self.classic.pending.is_empty() {
             let _written = self.write();

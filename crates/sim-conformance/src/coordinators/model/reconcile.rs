@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::coordinator::group::view::{
     ConsumerGroup, ConsumerMember, CurrentValue, Kind, MemberState, MemberValue, Timer,
 };
@@ -76,7 +77,12 @@ fn wants(group: &ConsumerGroup, value: &MemberValue) -> BTreeSet<TopicId> {
     let found = value.pattern.as_ref().and_then(|pattern| group.patterns.get(pattern));
     let is_subscribed =
         |name| value.topics.contains(name) || found.is_some_and(|it| it.topics.contains(name));
-    group.topics.iter().filter(|(name, _)| is_subscribed(*name)).map(|(_, (id, _))| *id).collect()
+    group
+        .topics
+        .iter()
+        .filter(|(name, _)| is_subscribed(*name))
+        .map(|(_, (id, _))| *id)
+        .collect_tree()
 }
 
 /// Computes a member's next assignment. It revokes surplus partitions before it enters the target
@@ -139,7 +145,7 @@ impl Model<'_> {
             let count = i32::try_from(self.image.topics.get(&id)?.partitions.len()).ok()?;
             Some((name.clone(), (id, count)))
         });
-        let topics = topics.collect();
+        let topics = topics.collect_tree();
         group.epoch += i32::from(has_changed || topics != group.topics);
         group.topics = topics;
     }
@@ -196,7 +202,7 @@ impl Model<'_> {
             has: target(id),
         });
         let mut shares = shares.collect::<Vec<_>>();
-        let topics = group.topics.values().copied().collect();
+        let topics = group.topics.values().copied().collect_tree();
         let mismatch = assignors::mismatch(&assignor(group), &mut shares, &topics);
         self.mismatch = mismatch
             .map(|mismatch| format!("the target assignment of epoch {} {mismatch}", group.epoch));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::time::Instant;
 
 use super::{Definition, Hooks};
@@ -58,7 +59,7 @@ fn has_failed_repeatedly(calls: &[&Call], instance: &Instance) -> bool {
     let failed = calls.iter().filter(|call| call.by == *instance && call.failure.is_some());
     failed.clone().any(|call| {
         let same = failed.clone().filter(|other| other.operation == call.operation);
-        let attempts: BTreeSet<u64> = same.map(|other| other.transaction).collect();
+        let attempts: BTreeSet<u64> = same.map(|other| other.transaction).collect_tree();
         // The drivers of stores without SQL repeat a command once by themselves.
         attempts.len() > 1 + usize::from(is_command(call))
     })

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::time::Instant;
 
 use super::{Definition, Hooks, non_idempotent_write, reprocessing};
@@ -149,7 +150,7 @@ pub fn writers(
     let calls = history
         .calls_of(input)
         .filter(|call| call.has_effect() && is_relevant(&destination_of(call)));
-    batches.map(|batch| &batch.by).chain(calls.map(|call| &call.by)).collect()
+    batches.map(|batch| &batch.by).chain(calls.map(|call| &call.by)).collect_tree()
 }
 
 #[cfg(test)]

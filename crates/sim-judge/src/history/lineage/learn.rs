@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::time::Instant;
 
 use super::{IdField, Item, Links, Side, id, is_statement, linked_path};
@@ -90,7 +91,7 @@ fn refers_to_latest(run: &History, origin: &IdField, values: &[Reference], count
         bindings.iter().all(|binding| binding.input % count == bindings[0].input % count)
     });
     let by_time: BTreeMap<Instant, usize> =
-        ids.values().flatten().map(|binding| (binding.at, binding.input)).collect();
+        ids.values().flatten().map(|binding| (binding.at, binding.input)).collect_tree();
     is_distinct
         && values.iter().all(|Reference { id, at }| {
             let latest = by_time.range(..=at).next_back().map(|(_, input)| *input);
@@ -206,7 +207,7 @@ fn generated_keys(run: &History) -> Vec<IdField> {
 /// Learns the links of two runs whose first pass has `count` inputs, and applies them to both.
 pub fn learn(runs: &mut [History; 2], count: usize) {
     let mut links = Links::default();
-    let known: BTreeSet<Destination> = runs.iter().flat_map(written_destinations).collect();
+    let known: BTreeSet<Destination> = runs.iter().flat_map(written_destinations).collect_tree();
     links.fields.extend(known.into_iter().map(|destination| (destination, BTreeMap::new())));
     while add_links(runs, count, &mut links) {
         for run in runs.iter_mut() {

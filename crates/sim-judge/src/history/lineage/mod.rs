@@ -11,6 +11,7 @@ mod learn;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::time::Instant;
 use serde::{Deserialize, Serialize};
 
@@ -230,7 +231,7 @@ impl Lineage {
         let owners = fields.iter().filter_map(|(path, field)| {
             self.owner(self.links.origins_of(destination, path)?, &id::normalized(field)?, at)
         });
-        owners.collect::<BTreeSet<usize>>().into_iter().collect()
+        owners.collect_tree::<BTreeSet<usize>>().into_iter().collect()
     }
 
     /// Returns the inputs of the rows without tokens that a statement has found, as the relay of an
@@ -296,7 +297,7 @@ impl History {
             lineage.looked_up = lineage.unattributed.len();
             if let Some(since) = found.iter().map(|(write, _)| write.at).min() {
                 let attributed: BTreeSet<_> =
-                    found.iter().map(|(write, _)| Arc::as_ptr(&write.fields)).collect();
+                    found.iter().map(|(write, _)| Arc::as_ptr(&write.fields)).collect_tree();
                 let first = self.updates.partition_point(|update| update.at < since);
                 let mut recent = self.updates.split_off(first);
                 recent.retain(|update| !attributed.contains(&Arc::as_ptr(&update.fields)));
@@ -324,7 +325,7 @@ impl History {
             Item::Fetched(fetch) => {
                 for input in inputs {
                     self.inputs[input].fetches.push(fetch.clone());
-                    self.inputs[input].fetches.sort_by_key(|fetch| fetch.at);
+                    self.inputs[input].fetches.compact_sort_by_key(|fetch| fetch.at);
                 }
             }
             // Its response has shown a token meanwhile.

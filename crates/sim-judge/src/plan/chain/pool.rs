@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::message::Api;
 use seedlog::message::produce::Acks;
 use strum::VariantArray;
@@ -162,7 +163,7 @@ impl Pool {
         Pool {
             links: links.into_iter().collect(),
             middle: planner.pace.middle(),
-            committers: committers.map(Into::into).collect(),
+            committers: committers.map(Into::into).collect_tree(),
         }
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use seedlog::collections::CompactSort as _;
 use seedlog::rng::Rng;
 use seedlog::time::Instant;
 use tokio::sync::mpsc::UnboundedSender;
@@ -105,7 +106,7 @@ impl Driver {
         if let Some(order) = &mut self.order {
             let ranked = messages.into_iter().map(|message| (order.rank(&message), message));
             let mut ranked = Vec::from_iter(ranked);
-            ranked.sort_by_key(|(rank, _)| *rank);
+            ranked.compact_sort_by_key(|(rank, _)| *rank);
             messages = ranked.into_iter().map(|(_, message)| message).collect();
         }
         messages.into_iter().for_each(|message| self.handle(message));

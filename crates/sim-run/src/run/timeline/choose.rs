@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog_sim_check::Subject;
 
 use super::description::{Detail, Entity, Weight};
@@ -91,7 +92,7 @@ impl Timeline {
     ) -> BTreeSet<u64> {
         let entries = self.relevant_entries(&Query::of(Some(finding)), named).into_iter();
         let entries = entries.filter(|(entry, _)| entry.process.is_some());
-        entries.map(|(entry, _)| entry.line.at.event).collect()
+        entries.map(|(entry, _)| entry.line.at.event).collect_tree()
     }
 
     pub(in crate::run) fn select(
@@ -116,7 +117,7 @@ impl Timeline {
         }
         weigh_distance(&mut lines, focus);
         let mut indexes: Vec<usize> = (0..lines.len()).collect();
-        indexes.sort_by_key(|at| (Reverse(lines[*at].score), at.abs_diff(focus)));
+        indexes.compact_sort_by_key(|at| (Reverse(lines[*at].score), at.abs_diff(focus)));
         indexes.truncate(max);
         indexes.sort_unstable();
         indexes.into_iter().map(|at| lines[at].line()).collect()
@@ -127,7 +128,7 @@ impl Timeline {
 fn scored(entries: Vec<(Entry, Relevance)>, query: &Query<'_>) -> Vec<(Entry, i64)> {
     let actors = entries.iter().filter(|(entry, _)| entry.entity != Entity::Everything);
     let actors = actors.map(|(entry, _)| &entry.line).chain(query.of_apps.iter().map(|it| &it.0));
-    let actors: BTreeSet<String> = actors.map(|line| line.who.clone()).collect();
+    let actors: BTreeSet<String> = actors.map(|line| line.who.clone()).collect_tree();
     let search_terms = query.subject.map(search_terms).unwrap_or_default();
     let score = |Entry { line, entity, weight, .. }: &Entry, concern| {
         let sentence = line.sentence();
@@ -164,7 +165,7 @@ fn scored(entries: Vec<(Entry, Relevance)>, query: &Query<'_>) -> Vec<(Entry, i6
         Some((score, Entry::global(line.clone(), Weight::Change)))
     });
     let mut all: Vec<_> = entries.chain(of_apps).map(|(score, entry)| (entry, score)).collect();
-    all.sort_by_key(|(entry, _)| entry.line.at);
+    all.compact_sort_by_key(|(entry, _)| entry.line.at);
     all
 }
 
@@ -179,7 +180,7 @@ fn search_terms(subject: &Subject) -> Vec<String> {
 /// that are closer.
 fn weigh_distance(lines: &mut [Joined], focus: usize) {
     let mut indexes: Vec<usize> = (0..lines.len()).collect();
-    indexes.sort_by_key(|at| at.abs_diff(focus));
+    indexes.compact_sort_by_key(|at| at.abs_diff(focus));
     let mut seen: BTreeMap<String, i64> = BTreeMap::new();
     // Only changes count as distance. Routine lines do not.
     let mut changes = 0;

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::CollectTree as _;
 use seedlog_sim_world::ProcessId;
 
 use super::choose::Query;
@@ -30,9 +31,10 @@ impl Timeline {
             let is_end = entry.entity == Entity::Everything || query.code.is_empty();
             is_end || entry.process.is_none_or(|it| past.get(&it) >= Some(&entry.line.at))
         };
-        let entities: BTreeSet<&Entity> = self.entries.iter().map(|entry| &entry.entity).collect();
+        let entities: BTreeSet<&Entity> =
+            self.entries.iter().map(|entry| &entry.entity).collect_tree();
         let entities: BTreeMap<&Entity, Entity> =
-            entities.into_iter().map(|entity| (entity, entity.named(named))).collect();
+            entities.into_iter().map(|entity| (entity, entity.named(named))).collect_tree();
         let scope = Scope::new(query, entities.values(), &self.shards);
         let entries = self.since_boot(query).filter(|entry| is_past(entry));
         let entries = entries.filter_map(|entry| {
@@ -85,7 +87,7 @@ impl Timeline {
             let is_client = self.cluster.node(*process).is_none();
             process == last || is_client || is_faulted || query.concerns(|it| it.has_process(&name))
         });
-        let mut past: BTreeMap<ProcessId, Moment> = witnesses.map(|it| (it, end)).collect();
+        let mut past: BTreeMap<ProcessId, Moment> = witnesses.map(|it| (it, end)).collect_tree();
         let arrows = self.flights.arrows().into_iter();
         let mut arrows: Vec<_> = arrows.filter_map(|(from, to, _)| Some((to?, from))).collect();
         arrows.sort_unstable();

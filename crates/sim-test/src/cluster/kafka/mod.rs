@@ -15,6 +15,7 @@ mod target;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{NodeId, Offset, TopicName, TopicRef};
 use seedlog::message::coordinator::CoordinatorKind;
@@ -262,7 +263,7 @@ impl<'a> KafkaCluster<'a> {
         let mut tails = BTreeMap::new();
         for node in self.resources.client.nodes() {
             let led = self.leaders.iter().filter(|(_, leader)| **leader == node);
-            let offsets = led.map(|(it, _)| (it.clone(), self.logs.next_offset(it))).collect();
+            let offsets = led.map(|(it, _)| (it.clone(), self.logs.next_offset(it))).collect_tree();
             tails.extend(reader::read(&mut self.resources.client, node, offsets)?);
         }
         let mut updates = Vec::new();

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::hash::BuildHasher as _;
 
 use rustc_hash::FxBuildHasher;
+use seedlog::collections::CompactSort as _;
 use seedlog_sim_judge::tokens::may_have_token;
 
 use super::Line;
@@ -120,7 +121,7 @@ impl OmittedErrors {
     pub fn lines(&self) -> Vec<&Line> {
         let errors = self.by_kind.values().flat_map(|kind| &kind.errors);
         let mut lines = Vec::from_iter(errors.flatten().chain(&self.current));
-        lines.sort_by_key(|line| line.number);
+        lines.compact_sort_by_key(|line| line.number);
         lines
     }
 }

@@ -9,6 +9,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use seedlog::collections::CollectTree as _;
+
 use super::{Rerun, rounds_of};
 use crate::baseline::Baseline;
 use crate::claim::Kind;
@@ -66,11 +68,11 @@ fn affected(baseline: &Baseline, trial: &Finished, violation: Violation) -> BTre
     let judgment = judge(baseline, &trial.history, 0, trial.settled);
     match violation {
         Violation::Claim(Kind::Duplicated) if !judgment.forbidden.is_empty() => BTreeSet::new(),
-        Violation::Claim(kind) => judgment.of(kind).map(|problem| problem.input).collect(),
+        Violation::Claim(kind) => judgment.of(kind).map(|problem| problem.input).collect_tree(),
         Violation::Invariant(_) | Violation::Copies | Violation::Recovery => BTreeSet::new(),
         Violation::Check => {
             let last = trial.history.inputs().len().checked_sub(1);
-            last.filter(|_| judgment.has_check_failed).into_iter().collect()
+            last.filter(|_| judgment.has_check_failed).into_iter().collect_tree()
         }
     }
 }
@@ -93,7 +95,7 @@ fn were_refused(history: &History, lost: &BTreeSet<usize>) -> bool {
     let disturbed: BTreeSet<&Instance> = (history.events.iter())
         .filter(|event| event.disruption().is_some() || event.is_stop())
         .map(|event| &event.instance)
-        .collect();
+        .collect_tree();
     history.calls().iter().all(|call| call.failure.is_none())
         && lost.iter().all(|input| {
             let trace = &history.inputs()[*input];

@@ -15,6 +15,7 @@ use std::sync::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use seedlog::collections::CompactSort as _;
 use seedlog::message::Api;
 
 pub use self::control::{Doubtful, InputLimit};
@@ -263,7 +264,7 @@ impl Search<'_> {
         };
         scheduler::run(&work, jobs, &mut keep, &show_progress)?;
         trials.retain(|trial| !matches!(trial.end, End::Aborted(_)));
-        trials.sort_by_key(|trial| trial.rounds.first().map(|round| round.job.id));
+        trials.compact_sort_by_key(|trial| trial.rounds.first().map(|round| round.job.id));
         Ok(trials)
     }
 

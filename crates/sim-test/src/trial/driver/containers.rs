@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 use std::{fs, io};
 
+use seedlog::collections::CompactSort as _;
 use seedlog_image::{copy_files, remove};
 use seedlog_isolation::{Container, Mount};
 use seedlog_logins::Trust;
@@ -200,7 +201,7 @@ impl<'a> Containers<'a> {
         let roots = [Root { path: &started.writable_layer, label: "/" }];
         let mut found = Vec::from_iter(files::survey(&paths, &roots, finder));
         found.retain(|(label, file)| !file.is_log(label));
-        found.sort_by_key(|(_, file)| !file.has_tokens);
+        found.compact_sort_by_key(|(_, file)| !file.has_tokens);
         let labels = found.into_iter().map(|(label, _)| self.test.redact(&label));
         self.stopped.entry(instance.clone()).or_default().discarded_files = labels.collect();
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant as RealInstant};
 
 use nix::sys::signal::Signal;
+use seedlog::collections::CollectTree as _;
 use seedlog_clock::Clock;
 use seedlog_isolation::Network;
 use seedlog_scheduler::{Controller, controller};
@@ -234,7 +235,7 @@ impl<'a> Instances<'a> {
             let times = self
                 .groups()
                 .map(|(instance, group)| (instance.clone(), group.busy_time().unwrap_or_default()));
-            events.push(Event::CpuTimes(times.collect()));
+            events.push(Event::CpuTimes(times.collect_tree()));
         }
         for (instance, Running { group, .. }) in &mut self.running {
             if let Some(status) = group.status() {

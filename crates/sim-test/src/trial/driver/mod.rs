@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant as RealInstant};
 
+use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::time::Instant;
 use seedlog_clock::Clock;
 use seedlog_scheduler::{Controller, controller};
@@ -409,7 +410,9 @@ impl<'a> Driver<'a> {
         Status {
             skipped: controller().map(Controller::skipped).unwrap_or_default(),
             firings,
-            times_fired: rules.map(|rule| (rule.clone(), self.cluster.times_fired(rule))).collect(),
+            times_fired: rules
+                .map(|rule| (rule.clone(), self.cluster.times_fired(rule)))
+                .collect_tree(),
             cluster: self.cluster.status(),
             is_sending: !self.source.is_done(&*self.cluster, self.trial.history())
                 || !self.steps.iter().all(StepRunner::is_done),
@@ -580,7 +583,7 @@ impl<'a> Driver<'a> {
             self.instances.observations.output_files =
                 OutputFiles::find(test, &self.parameters, &inputs.finder, history);
         }
-        log.sort_by_key(|note| note.at);
+        log.compact_sort_by_key(|note| note.at);
         // Harm to the user's systems comes before any failure that may follow from it.
         self.proxies.check()?;
         bypass?;

@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
 
+use seedlog::collections::CollectTree as _;
 use seedlog_clock::Clock;
 use seedlog_isolation::Network;
 use seedlog_logins::{Tls, TlsRelay};
@@ -18,7 +19,7 @@ use crate::spec::Test;
 use crate::trial::error::Fatal;
 
 pub fn listening_ports(network: &Network) -> BTreeSet<u16> {
-    network.listeners().into_iter().flatten().map(|address| address.port()).collect()
+    network.listeners().into_iter().flatten().map(|address| address.port()).collect_tree()
 }
 
 /// The network of an instance, which ends with it.

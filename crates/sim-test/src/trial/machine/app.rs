@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::time::Instant;
 use seedlog_sim_live::Control;
 use tracing::debug;
@@ -111,7 +112,7 @@ fn new_history(setup: Setup<'_>, baseline: Option<&Baseline>) -> History {
         has_outside_server: !setup.test.outside_servers().is_empty(),
         is_fixed: setup.inputs.is_fixed,
         steps: setup.test.step_layout(),
-        preloaded: setup.test.filled_topics().cloned().collect(),
+        preloaded: setup.test.filled_topics().cloned().collect_tree(),
         ..Observed::default()
     };
     let lineage =

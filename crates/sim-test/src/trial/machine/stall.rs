@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::CollectTree as _;
 use seedlog::message::Api;
 
 use super::app::App;
@@ -34,7 +35,7 @@ const UNSUPPORTED: [Unsupported; 2] = [
 ];
 
 fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
-    let all: BTreeSet<String> = items.into_iter().map(|item| item.to_string()).collect();
+    let all: BTreeSet<String> = items.into_iter().map(|item| item.to_string()).collect_tree();
     all.into_iter().take(8).collect::<Vec<String>>().join(", ")
 }
 

@@ -5,6 +5,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use seedlog::collections::CollectTree as _;
 use seedlog::time::Instant;
 use tracing::debug;
 
@@ -252,7 +253,7 @@ impl<'a> App<'a> {
     pub fn start(&mut self, process: &str) -> Instance {
         let id = Instance::new(process, self.supervisor.of_process(process).count() + 1);
         let siblings = self.supervisor.alive().filter(|other| other.id.process() == process);
-        let taken: BTreeSet<usize> = siblings.map(|other| other.number).collect();
+        let taken: BTreeSet<usize> = siblings.map(|other| other.number).collect_tree();
         let number = (1..).find(|number| !taken.contains(number)).unwrap_or(1);
         self.supervisor.instances.push(Supervised {
             id: id.clone(),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use seedlog::client::app::ledger::format::Action;
 use seedlog::client::app::ledger::{EXTERNAL, TRANSIT};
+use seedlog::collections::CompactSort as _;
 use seedlog_sim_check::{Invariant, Visible};
 
 use crate::app::ledger::posted::{LedgerReader, Posted};
@@ -47,10 +48,10 @@ fn units(action: &Action) -> Vec<[Leg; 2]> {
 fn count(units: &[[Leg; 2]], done: &[Posted]) -> Option<usize> {
     let mut done: Vec<Leg> =
         done.iter().map(|posted| (Arc::clone(&posted.account), posted.delta)).collect();
-    done.sort();
+    done.compact_sort();
     (1..=units.len()).find(|count| {
         let mut expected = units[..*count].concat();
-        expected.sort();
+        expected.compact_sort();
         expected == done
     })
 }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use seedlog::collections::CollectTree as _;
 use seedlog_config_files::{ConfigFile, Entry, Format, Origin, Scope, Value};
 use seedlog_source_settings::{self as source, Doubt, Key};
 
@@ -217,7 +218,7 @@ impl Deployment {
         }
         content.entries.extend(values.iter().map(|assumed| assumed.entry(place)));
         let scopes = content.entries.iter().map(|entry| entry.scope.clone());
-        let scopes = scopes.filter(|scope| *scope != Scope::Broker).collect();
+        let scopes = scopes.filter(|scope| *scope != Scope::Broker).collect_tree();
         let client = match consumer.filter(|_| has(Owner::Consumer)) {
             _ if stores_offsets => Client::Librdkafka,
             known => known.unwrap_or(Client::Java),

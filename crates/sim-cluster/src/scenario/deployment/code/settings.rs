@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog::collections::CollectTree as _;
 use seedlog_config_files::{self as config, ConfigFile, Entry, Format, Note, Origin, Scope};
 use seedlog_source_settings::{Client, Doubt, Key, Place, Preset, Relation, Role, Setting, Value};
 
@@ -78,7 +79,7 @@ impl Spellings {
         });
         let keys = same.map(|(key, _)| key.name()).collect();
         let defaults = client.defaults.iter().map(|(key, value)| (key.name(), value.clone()));
-        Some(CodeDoubt { doubt, keys, defaults: defaults.collect() })
+        Some(CodeDoubt { doubt, keys, defaults: defaults.collect_tree() })
     }
 
     /// Returns whether a setting has to be changed in code.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use seedlog::collections::CompactSort as _;
 use seedlog::message::Api;
 use seedlog::time::Instant;
 use seedlog_sim_live::{ClientEffect, ClientRule, Control};
@@ -148,7 +149,7 @@ pub fn received_errors(
             .map(|failure| failure.at)
             .collect();
         // The statements of a transaction fail together.
-        times.sort();
+        times.compact_sort();
         times.dedup();
         return times;
     }
