@@ -44,6 +44,8 @@ pub struct Settings {
     pub start_time: Duration,
     /// Whether the processes need the network of this machine.
     pub uses_host_network: bool,
+    /// Whether files keep their real times. A call that reads them then needs no stop.
+    pub has_real_file_times: bool,
     /// See [`seedlog_clock::next_copy_number`].
     pub copy_number: usize,
     /// A directory that should have the same path in every run. See [`Controller::fixed_path`].

@@ -5,14 +5,14 @@
 //! or another step.
 
 use std::mem::offset_of;
-use std::sync::atomic::AtomicI64;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use seedlog_ptrace::procfs::Memory;
 use seedlog_ptrace::time::{MICROSECOND, Nanos};
 
 use super::arch::WALL_CLOCKS;
 use super::sys::from_size;
-use crate::policy::MAX_CLOCK_READS;
+use crate::policy::{MAX_CLOCK_READS, STEP, round_up};
 
 pub const PAGE_SIZE: u64 = 4_096;
 /// Where the page has room for the arguments of calls that the tracer makes for a thread.
@@ -31,6 +31,19 @@ pub struct Page {
     pub has_outside_server: AtomicI64,
     pub has_unsupported_use: AtomicI64,
     rest: [AtomicI64; 504],
+}
+
+impl Page {
+    /// Advances the clocks of the harness, and returns the new time. The tracer follows at the next
+    /// stop, which saves a stop for each skip.
+    pub fn skip(&self, length: Nanos) -> Nanos {
+        let now = self.monotonic.load(Ordering::Relaxed);
+        let time = round_up(now + length, STEP);
+        for clock in [&self.monotonic, &self.wall, &self.skipped] {
+            clock.fetch_add(time - now, Ordering::Relaxed);
+        }
+        time
+    }
 }
 
 /// The page of the tracer and of the harness, which do not begin with `execve`.

@@ -13,7 +13,7 @@ use seedlog_ptrace::time::{from_duration, to_duration};
 
 use super::clock::OWN_PAGE;
 use super::protocol::{self, Access, Attempt};
-use super::sys::{SharedFlag, call_tracer, from_size, read_clock, to_size};
+use super::sys::{SharedPage, call_tracer, from_size, read_clock, to_size};
 use crate::{Activity, Idle, Usage};
 
 /// The timeouts of servers are late by at most this much while no client waits for them.
@@ -41,7 +41,7 @@ struct ServerRequest {
 
 pub struct Controller {
     channel: UnixStream,
-    is_aborted: Arc<SharedFlag>,
+    shared: Arc<SharedPage>,
     copy_number: usize,
     fixed_path: Option<&'static Path>,
     /// Each clone is a hold.
@@ -53,13 +53,13 @@ pub struct Controller {
 impl Controller {
     pub(super) fn install(
         channel: UnixStream,
-        is_aborted: Arc<SharedFlag>,
+        shared: Arc<SharedPage>,
         copy_number: usize,
         fixed_path: Option<&'static Path>,
     ) -> &'static Controller {
         let controller = CONTROLLER.get_or_init(|| Controller {
             channel,
-            is_aborted,
+            shared,
             copy_number,
             fixed_path,
             holds: Arc::default(),
@@ -104,7 +104,7 @@ impl Controller {
 
     /// Returns whether the parent process has called [`Running::abort`](super::Running::abort).
     pub fn is_aborted(&self) -> bool {
-        self.is_aborted.get().load(Ordering::Relaxed)
+        self.shared.get().is_aborted.load(Ordering::Relaxed)
     }
 
     fn server_interval(&self) -> Duration {
@@ -189,7 +189,7 @@ impl Scheduler for Controller {
     fn skip_to(&self, time: Instant) {
         let length = from_duration(time.saturating_duration_since(Instant::now()));
         if length > 0 {
-            call_tracer(protocol::SKIP, [length.cast_unsigned(), 0], &mut []);
+            self.shared.get().skipped_to.store(OWN_PAGE.skip(length), Ordering::Relaxed);
         }
     }
 

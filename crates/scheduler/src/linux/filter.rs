@@ -5,6 +5,8 @@ use seedlog_ptrace::bpf::{Program, allow, load_low, statement, stop};
 use seedlog_ptrace::numbers;
 use seedlog_ptrace::writes::WRITING;
 
+use crate::Settings;
+
 /// The bits of an `ioctl` request that name its driver, and their value for seccomp.
 const IOCTL_TYPE: u32 = 0xff00;
 const SECCOMP_IOCTL: u32 = 0x2100;
@@ -48,6 +50,9 @@ const UNTRACED: &[i64] = &[
     libc::SYS_getsockopt,
 ];
 
+const STATS: &[i64] =
+    &[numbers::STAT, numbers::LSTAT, libc::SYS_fstat, libc::SYS_newfstatat, libc::SYS_statx];
+
 fn stop_if(argument: u32, test: u32, values: &[i32]) -> Vec<sock_filter> {
     let mut program = Program::default().then(load_low(argument));
     for value in values {
@@ -56,26 +61,30 @@ fn stop_if(argument: u32, test: u32, values: &[i32]) -> Vec<sock_filter> {
     program.then(allow()).0
 }
 
-pub fn build() -> Vec<sock_filter> {
+fn stop_unless(argument: u32, flag: i32) -> Vec<sock_filter> {
+    let program = Program::default().then(load_low(argument));
+    program.when(BPF_JSET, flag.cast_unsigned(), &[allow()]).then(stop()).0
+}
+
+pub fn build(settings: &Settings) -> Vec<sock_filter> {
     let absent = statement(BPF_RET, libc::SECCOMP_RET_ERRNO | libc::ENOSYS.cast_unsigned());
     let ioctl = Program::default()
         .then(load_low(1))
         .then(statement(BPF_ALU | BPF_AND, IOCTL_TYPE))
         .when(BPF_JEQ, SECCOMP_IOCTL, &[stop()])
         .then(allow());
-    let wait = Program::default()
-        .then(load_low(2))
-        .when(BPF_JSET, libc::WNOHANG.cast_unsigned(), &[allow()])
-        .then(stop());
     let mut program = Program::for_native_calls(absent)
+        .on_call(libc::SYS_recvmsg, &stop_unless(2, libc::MSG_DONTWAIT))
+        .on_call(libc::SYS_recvfrom, &stop_unless(3, libc::MSG_DONTWAIT))
         .on_call(libc::SYS_mmap, &stop_if(3, BPF_JSET, &[libc::MAP_STACK]))
         .on_call(libc::SYS_openat, &stop_if(2, BPF_JSET, &[WRITING | libc::O_CREAT]))
         .on_call(numbers::OPEN, &stop_if(1, BPF_JSET, &[WRITING | libc::O_CREAT]))
         .on_call(libc::SYS_fcntl, &stop_if(1, BPF_JEQ, &[libc::F_SETLKW, libc::F_OFD_SETLKW]))
         .on_call(libc::SYS_rt_sigaction, &stop_if(0, BPF_JEQ, &[libc::SIGSEGV]))
         .on_call(libc::SYS_ioctl, &ioctl.0)
-        .on_call(libc::SYS_wait4, &wait.0);
-    for number in UNTRACED {
+        .on_call(libc::SYS_wait4, &stop_unless(2, libc::WNOHANG));
+    let stats = if settings.has_real_file_times { STATS } else { &[] };
+    for number in UNTRACED.iter().chain(stats) {
         program = program.on_call(*number, &[allow()]);
     }
     program.then(stop()).0

@@ -1,6 +1,7 @@
 //! What happens between turns, and while no thread can run.
 
 use std::io;
+use std::sync::atomic::Ordering;
 
 use seedlog_ptrace::numbers;
 use seedlog_ptrace::procfs::{Position, SyscallFile};
@@ -86,10 +87,14 @@ impl Tracer {
         Ok(())
     }
 
-    pub fn skip_to(&mut self, time: Nanos) {
-        let before = self.now();
-        self.policy.advance_to(time);
-        self.skipped += self.now() - before;
+    /// Lets as much time pass as the driver has skipped since its last stop.
+    pub fn follow_skip(&mut self) {
+        let time = self.shared.get().skipped_to.swap(0, Ordering::Relaxed);
+        if time > self.now() {
+            self.skipped += time - self.now();
+            self.policy.advance_to(time);
+            self.driver_ran_at = self.now();
+        }
     }
 
     /// Advances the time while the driver waits for something else, such as a query.

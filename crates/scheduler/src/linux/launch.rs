@@ -21,7 +21,7 @@ use super::arch::PATCH;
 use super::controller::Controller;
 use super::namespaces::Namespaces;
 use super::state::Tracer;
-use super::sys::{self, SharedFlag};
+use super::sys::{self, SharedPage};
 use super::{clock, filter};
 use crate::{Disturbance, Error, ForkBlocker, Settings};
 
@@ -61,7 +61,7 @@ pub struct Running {
     channel: UnixStream,
     /// It has one result for the start, and one for the end.
     results: BufReader<PipeReader>,
-    is_aborted: Arc<SharedFlag>,
+    shared: Arc<SharedPage>,
     _core: Option<Core>,
 }
 
@@ -83,7 +83,7 @@ impl Running {
 
     /// Asks the harness to end.
     pub fn abort(&self) {
-        self.is_aborted.get().store(true, Ordering::Relaxed);
+        self.shared.get().is_aborted.store(true, Ordering::Relaxed);
     }
 
     fn next_result(&mut self) -> Result<(), Error> {
@@ -116,9 +116,9 @@ pub fn start(settings: &Settings, work: &dyn Fn(&'static Controller)) -> Result<
     PATCH.as_ref().ok_or(Error::Platform)?;
     let (channel, other_end) = UnixStream::pair()?;
     let (reader, results) = io::pipe()?;
-    let is_aborted = Arc::new(SharedFlag::new()?);
+    let shared = Arc::new(SharedPage::new()?);
     let core = Core::least_used();
-    let launch = Launch { settings, work, results: &results, is_aborted: is_aborted.clone() };
+    let launch = Launch { settings, work, results: &results, shared: shared.clone() };
     let process = sys::fork(|| {
         core.iter().for_each(|core| sys::pin_to(core.0));
         if let Err(error) = launch.run_first(other_end) {
@@ -128,7 +128,7 @@ pub fn start(settings: &Settings, work: &dyn Fn(&'static Controller)) -> Result<
     drop(exclusion);
     drop(results);
     let results = BufReader::new(reader);
-    let mut running = Running { process: Some(process), channel, results, is_aborted, _core: core };
+    let mut running = Running { process: Some(process), channel, results, shared, _core: core };
     match running.next_result() {
         Err(Error::Namespaces(reason)) => {
             drop(running);
@@ -171,7 +171,7 @@ struct Launch<'a> {
     settings: &'a Settings,
     work: &'a dyn Fn(&'static Controller),
     results: &'a PipeWriter,
-    is_aborted: Arc<SharedFlag>,
+    shared: Arc<SharedPage>,
 }
 
 impl Launch<'_> {
@@ -207,7 +207,8 @@ impl Launch<'_> {
         let (mut is_traced, mut traced) = io::pipe()?;
         let harness = sys::fork(|| {
             is_traced.read_exact(&mut [0]).expect("the tracer writes a byte");
-            sys::install_filter(&filter::build()).expect("the clock has checked seccomp");
+            sys::install_filter(&filter::build(self.settings))
+                .expect("the clock has checked seccomp");
             // The first stop gives this process its time.
             std::thread::yield_now();
             // A process ID that is the same with every seed would look like a constant.
@@ -216,14 +217,10 @@ impl Launch<'_> {
             }
             let fixed_path = namespaces.as_ref().and_then(|namespaces| namespaces.fixed_path);
             let copy_number = self.settings.copy_number;
-            (self.work)(Controller::install(
-                channel,
-                self.is_aborted.clone(),
-                copy_number,
-                fixed_path,
-            ));
+            (self.work)(Controller::install(channel, self.shared.clone(), copy_number, fixed_path));
         })?;
-        let mut tracer = Tracer::new(self.settings, harness, channel_number, namespaces)?;
+        let mut tracer =
+            Tracer::new(self.settings, harness, channel_number, namespaces, self.shared.clone())?;
         if let Some(reason) = NAMESPACE_FAILURE.get().cloned() {
             tracer.note(Disturbance::NoNamespaces { reason });
         } else if has_random_addresses {

@@ -16,8 +16,6 @@ pub const CALL: i64 = libc::SYS_sched_get_priority_max;
 pub const AWAIT_IDLE: u64 = 0x5eed_0001;
 pub const RESTING: u64 = 1;
 pub const STALLED: u64 = 2;
-/// The value is the time to skip.
-pub const SKIP: u64 = 0x5eed_0002;
 /// The values are whether the next command is a server, and the number of its observer, or 0.
 pub const PREPARE_COMMAND: u64 = 0x5eed_0003;
 /// Waits for an [`Attempt`], in JSON. The value is whether the previous one is allowed.

@@ -7,6 +7,7 @@ use std::os::fd::RawFd;
 use std::os::unix::net::UnixDatagram;
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use seedlog_clock::Peer;
 use seedlog_ptrace::procfs::{self, Descriptor, Memory};
@@ -16,7 +17,7 @@ use super::clock::{Readings, SCRATCH};
 use super::namespaces::Namespaces;
 use super::process::{Process, Substitute};
 use super::protocol::Attempt;
-use super::sys::{self, Epoll};
+use super::sys::{self, Epoll, SharedPage};
 use super::thread::Thread;
 use crate::policy::{Policy, START};
 use crate::random::derive;
@@ -164,6 +165,7 @@ pub struct Tracer {
     /// While the driver waits for all other threads, the time until which they may run.
     pub idle_limit: Option<Nanos>,
     pub driver_ran_at: Nanos,
+    pub shared: Arc<SharedPage>,
     pub skipped: Nanos,
     /// The start on the real monotonic clock, and on the clock of the file system.
     pub real_start: Nanos,
@@ -178,6 +180,7 @@ impl Tracer {
         harness: i32,
         channel: RawFd,
         namespaces: Option<Namespaces>,
+        shared: Arc<SharedPage>,
     ) -> io::Result<Tracer> {
         let epoll = Epoll::new()?;
         // A port that is the same with every seed would look like a fixed one.
@@ -208,6 +211,7 @@ impl Tracer {
             retrying: BTreeSet::new(),
             idle_limit: None,
             driver_ran_at: START,
+            shared,
             skipped: 0,
             real_start: sys::real_time(),
             real_wall_start: sys::read_clock(libc::CLOCK_REALTIME_COARSE),

@@ -11,7 +11,7 @@ use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd, FromRawFd as _, OwnedFd, RawFd};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::ptr::{NonNull, null, null_mut};
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicI64};
 
 use libc::{c_int, c_long, c_ulong, pollfd, sock_filter, syscall};
 use seedlog_ptrace::sys::{Waited, check};
@@ -74,31 +74,38 @@ pub fn reset_signals() {
     }
 }
 
-/// A flag that a fork shares with its parent.
-pub struct SharedFlag(NonNull<AtomicBool>);
+/// What the parent, the tracer and the harness tell each other without a system call.
+pub struct SharedValues {
+    pub is_aborted: AtomicBool,
+    /// The time to which the driver has skipped since its last stop, or 0.
+    pub skipped_to: AtomicI64,
+}
+
+/// Memory that a fork shares with its parent.
+pub struct SharedPage(NonNull<SharedValues>);
 
 // SAFETY: It owns its memory, and accesses it only atomically.
-unsafe impl Send for SharedFlag {}
+unsafe impl Send for SharedPage {}
 // SAFETY: Likewise.
-unsafe impl Sync for SharedFlag {}
+unsafe impl Sync for SharedPage {}
 
-impl SharedFlag {
-    pub fn new() -> io::Result<SharedFlag> {
+impl SharedPage {
+    pub fn new() -> io::Result<SharedPage> {
         let flags = libc::MAP_SHARED | libc::MAP_ANONYMOUS;
         let access = libc::PROT_READ | libc::PROT_WRITE;
         // SAFETY: The kernel chooses a free address.
         let address = unsafe { libc::mmap(null_mut(), 1, access, flags, -1, 0) };
-        let flag = NonNull::new(address.cast()).filter(|_| address != libc::MAP_FAILED);
-        flag.map(SharedFlag).ok_or_else(io::Error::last_os_error)
+        let page = NonNull::new(address.cast()).filter(|_| address != libc::MAP_FAILED);
+        page.map(SharedPage).ok_or_else(io::Error::last_os_error)
     }
 
-    pub const fn get(&self) -> &AtomicBool {
-        // SAFETY: The page is mapped until the drop, and a zero is `false`.
+    pub const fn get(&self) -> &SharedValues {
+        // SAFETY: The page is mapped until the drop, and zeros are valid values.
         unsafe { self.0.as_ref() }
     }
 }
 
-impl Drop for SharedFlag {
+impl Drop for SharedPage {
     fn drop(&mut self) {
         // SAFETY: Nothing borrows the page.
         unsafe { libc::munmap(self.0.as_ptr().cast(), 1) };

@@ -174,6 +174,7 @@ impl Tracer {
                     }
                 }
             };
+            self.follow_skip();
             signal = 0;
             match status >> 16 {
                 event if !libc::WIFSTOPPED(status) || event == libc::PTRACE_EVENT_EXIT => {

@@ -37,12 +37,6 @@ impl Tracer {
                 self.idle_limit = Some(round_up(self.now() + 1, MILLISECOND));
                 Ok(self.suspend(id))
             }
-            protocol::SKIP => {
-                self.skip_to(self.now() + first.cast_signed());
-                self.driver_ran_at = self.now();
-                self.write_clock(id);
-                Ok(SUCCESS)
-            }
             protocol::PREPARE_COMMAND => {
                 let observer = (second != 0).then_some(second);
                 self.thread(id).next_command = Command { is_server: first != 0, observer };

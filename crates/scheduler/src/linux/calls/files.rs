@@ -10,10 +10,11 @@ use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use nix::sys::stat::fstat;
 use seedlog_ptrace::call::Call;
 use seedlog_ptrace::numbers;
 use seedlog_ptrace::procfs::Memory;
-use seedlog_ptrace::time::Format;
+use seedlog_ptrace::time::{Format, SECOND};
 use seedlog_ptrace::writes::{read_path, written_path};
 
 use super::{Handled, Outcome, read_words};
@@ -61,8 +62,29 @@ pub fn changed_entries(call: &Call) -> &'static [PathArgument] {
 }
 
 impl Tracer {
+    /// Returns whether a call asks about an open file whose times are all from before the run. Its
+    /// result then needs no change, and the thread no second stop.
+    fn is_about_old_file(&mut self, id: i32, call: &Call) -> bool {
+        let has_empty_path = |flags: i32| {
+            let mut first = [1];
+            flags & libc::AT_EMPTY_PATH != 0
+                && self.memory(id).read(call.arguments[1], &mut first).is_some()
+                && first == [0]
+        };
+        let is_open = match call.number {
+            libc::SYS_newfstatat => has_empty_path(call.int(3)),
+            libc::SYS_statx => has_empty_path(call.int(2)),
+            number => number == libc::SYS_fstat,
+        };
+        let handle = self.process_of(id).handle.as_ref().filter(|_| is_open);
+        let copy = handle.and_then(|handle| sys::copy_descriptor(handle, call.int(0)).ok());
+        copy.and_then(|copy| fstat(&copy).ok()).is_some_and(|file| {
+            file.st_atime.max(file.st_mtime).max(file.st_ctime) < self.real_wall_start / SECOND
+        })
+    }
+
     pub(super) fn stat(&mut self, id: i32, call: Call) -> Handled {
-        if self.thread(id).class == Class::Server {
+        if self.thread(id).class == Class::Server || self.is_about_old_file(id, &call) {
             return Ok(Outcome::Run);
         }
         let result = self.thread(id).tracee.execute(call)?;
