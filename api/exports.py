@@ -14,6 +14,7 @@ UNSTABLE_CRATES = {
     "seedlog_scheduler",
     "seedlog_sim_commands",
     "seedlog_sim_judge",
+    "seedlog_trial_text",
 }
 
 

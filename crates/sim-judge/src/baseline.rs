@@ -22,6 +22,7 @@ use crate::outcome::Competition;
 use crate::scope::Scope;
 use crate::serial::SerialOutcomes;
 
+const SLOW_START: Duration = Duration::from_secs(2);
 /// A commit that comes later than this after its fetch may come from a timer.
 const TIMER_DELAY: Duration = Duration::from_millis(500);
 
@@ -329,6 +330,13 @@ impl Baseline {
     /// Returns the number of the user's inputs.
     pub fn count(&self) -> usize {
         self.expected.len()
+    }
+
+    /// Returns whether a start is worth avoiding. Computing takes no simulated time, so that clock
+    /// does not show how slow Spring is.
+    pub fn has_slow_start(&self) -> bool {
+        let mut signatures = self.history.signatures.values();
+        self.timing.startup > SLOW_START || signatures.any(|it| it.logs_like_spring)
     }
 
     /// Returns the outputs that an input has without faults, in all destinations.

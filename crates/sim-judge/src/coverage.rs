@@ -428,6 +428,11 @@ impl Coverage {
         self.avoided.iter().any(|failure| includes(&entry.case.faults, failure))
     }
 
+    /// See [`Plan::scale_in_after`]. A known failure may be one of that deploy.
+    pub fn scale_in_after(&self, case: &Case) -> Option<Case> {
+        self.plan.as_ref()?.scale_in_after(case).filter(|_| self.avoided.is_empty())
+    }
+
     fn add_chain(&mut self, state: Option<State>) -> Option<usize> {
         let chain = self.plan.as_mut()?.chain(state.is_none())?;
         self.entries.push(Entry::new(chain, true));

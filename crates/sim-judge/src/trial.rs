@@ -23,6 +23,11 @@ pub struct Job {
     pub case: Case,
 }
 
+impl Job {
+    /// The ID of a round that is not in the plan.
+    pub const UNPLANNED: usize = usize::MAX;
+}
+
 /// What a running trial can still be used for.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
 pub struct State {

@@ -6,6 +6,7 @@
 //! `search` runs the trials, and `report` words the results, with the place in the user's `code`.
 //! `discovery` chooses the topics from a first run, and `obstacle` says why such a run has failed.
 //! `logged_error` picks the error from a log, and `shell` quotes and fills commands.
+//! The `start_cache` makes the starts of the application cheaper, and `resume` continues a search.
 //! A `recording` saves the trials, and `doctor` tries what they need from the machine.
 //!
 //! The plan, the verdict and the diagnosis are pure functions of histories, in `seedlog-sim-judge`.
@@ -30,12 +31,14 @@ mod process;
 mod queries;
 mod recording;
 mod report;
+mod resume;
 mod search;
 mod secrets;
 mod shell;
 mod sink;
 mod source;
 mod spec;
+mod start_cache;
 mod trial;
 
 #[cfg(test)]
@@ -60,6 +63,7 @@ pub use plan::Shard;
 pub use process::catch_termination;
 pub use recording::{RecordingError, is_trial_recording, judge_recording};
 pub use report::{Effects, MergedShards, Outcome, ShardError, ShardResult, merge_shards};
+pub use resume::{InvalidResume, Resume};
 pub use search::{
     Console, Discovery, FirstRunError, first_run, image_variables, search, try_inputs,
 };

@@ -62,7 +62,7 @@ pub fn main() -> ExitCode {
 pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
     let words = Vec::from_iter(words);
     match simulator::parse(&words, |sim| sim.mut_subcommand("test", test_help::with_details)) {
-        Ok(command) => dispatch(&command).map_err(|error| error.to_string()),
+        Ok(command) => dispatch(&command, &words).map_err(|error| error.to_string()),
         Err(error) if error.kind() == ErrorKind::DisplayHelp && test_help::is_short(&words) => {
             print::out(test_help::SHORT);
             Ok(0)
@@ -72,7 +72,7 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
 }
 
 /// Runs a command and returns its exit code.
-fn dispatch(command: &Command<Program>) -> Result<u8, Box<dyn Error>> {
+fn dispatch(command: &Command<Program>, words: &[OsString]) -> Result<u8, Box<dyn Error>> {
     if let Command::Explain(args) = command {
         reject_identifier(&args.selector.scenario)?;
     }
@@ -87,7 +87,7 @@ fn dispatch(command: &Command<Program>) -> Result<u8, Box<dyn Error>> {
         }
         Command::Test(args) => {
             log::open();
-            test::command(args)?
+            test::command(args, words)?
         }
         Command::Describe(args) => describe::command(args)?,
         Command::Doctor(args) => doctor::command(args)?,

@@ -1,6 +1,7 @@
 //! `sim test`: the options, the progress and the files of a search.
 
 use std::cell::Cell;
+use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{ErrorKind, IsTerminal, Write as _};
@@ -9,7 +10,7 @@ use std::sync::Once;
 
 use clap::Args;
 use seedlog_sim_test::{
-    Console, Effects, Note, Outcome, SearchOptions, Shard, Spec, Test, search, try_inputs,
+    Console, Effects, Note, Outcome, Resume, SearchOptions, Shard, Spec, Test, search, try_inputs,
 };
 
 use super::cli::{ShardChoice, shard};
@@ -65,6 +66,11 @@ pub struct TestArgs {
     #[arg(long, value_name = "I/N", value_parser = shard, conflicts_with = "replay")]
     #[arg(help_heading = "Search")]
     pub shard: Option<ShardChoice>,
+    /// Continue an interrupted search without the faults that it has tested. The search prints
+    /// this value. Start without it after you change the application.
+    #[arg(long, value_name = "PROGRESS", conflicts_with_all = ["replay", "is_try", "shard"])]
+    #[arg(help_heading = "Search")]
+    pub resume: Option<Resume>,
 }
 
 /// Writes a log to the current directory, and returns its new name without the extension.
@@ -277,8 +283,8 @@ pub fn replay(path: &Path, html: Option<&Path>, json: bool) -> Result<u8, Comman
     Ok(output.write(report(&name, outcome, html.is_some()))?)
 }
 
-/// Tests an application, and returns the exit code of the verdict.
-pub fn command(args: &TestArgs) -> Result<u8, CommandError> {
+/// Tests an application, and returns the exit code of the verdict. `words` are the command line.
+pub fn command(args: &TestArgs, words: &[OsString]) -> Result<u8, CommandError> {
     let mut options = args.options.clone();
     let mut spec = args.spec.clone();
     let file = test_file(args, &mut spec, &mut options)?;
@@ -289,6 +295,7 @@ pub fn command(args: &TestArgs) -> Result<u8, CommandError> {
     if let Some(bootstrap) = &args.kafka {
         test.use_kafka(bootstrap.clone(), args.spec.allow_remote);
     }
+    test.resume.clone_from(&args.resume);
     if let Some(choice) = args.shard {
         let shard = fleet::shard(choice)?;
         test.shard = Shard::new(shard.index, shard.count);
@@ -326,6 +333,11 @@ pub fn command(args: &TestArgs) -> Result<u8, CommandError> {
     });
     if let Err(error) = saved {
         warn(&format!("sim: cannot write the replay file to the current directory: {error}"));
+    }
+    // `sim merge` needs the result of every fault of a shard.
+    if args.shard.is_none() {
+        let arguments = words.iter().skip(2).map(|word| word.to_string_lossy().into_owned());
+        outcome.add_resume_command(&test, &Vec::from_iter(arguments));
     }
     let recorded = test.finish_recording(&outcome);
     let exit_code = output.write(report(test.name(), outcome, args.html.is_some()))?;

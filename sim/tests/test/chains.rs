@@ -7,10 +7,10 @@ use super::determinism::{project, report};
 use super::verdicts::{expect, run};
 
 const KILL: &str = "action = 'kill'\nrequest = 'Produce'";
-const FAILED_SEND: &str = "action = 'server-error'\nrequest = 'Produce'";
+pub const FAILED_SEND: &str = "action = 'server-error'\nrequest = 'Produce'";
 
 /// Replays some faults, each given by the keys of its table.
-fn replay(directory: &Path, faults: &[&str], options: &[&str]) -> (Option<i32>, String) {
+pub fn replay(directory: &Path, faults: &[&str], options: &[&str]) -> (Option<i32>, String) {
     let mut file = fs::read_to_string(directory.join("test.toml")).expect("the file exists");
     for fault in faults {
         file += &format!("[[test.fault]]\nprocess = 'service'\nafter-inputs = 5\n{fault}\n");

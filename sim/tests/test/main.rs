@@ -21,6 +21,8 @@ mod kafka;
 #[cfg(target_os = "linux")]
 mod records;
 #[cfg(target_os = "linux")]
+mod starts;
+#[cfg(target_os = "linux")]
 mod user_rules;
 #[cfg(target_os = "linux")]
 mod verdicts;

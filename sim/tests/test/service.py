@@ -71,7 +71,7 @@ def has_simulated_clock():
     return counter_mode.value == PR_TSC_SIGSEGV
 
 
-copies = 2 if mode == "differs" and has_simulated_clock() else 1
+copies = 2 if mode == "sends-twice" or (mode == "differs" and has_simulated_clock()) else 1
 if "PORT" in os.environ:
     health = HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Health)
     threading.Thread(target=health.serve_forever, daemon=True).start()

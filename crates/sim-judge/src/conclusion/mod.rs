@@ -115,6 +115,19 @@ impl TestRecord<'_> {
             .map_err(|reason| NoPass { reasons: vec![Undecided::new(reason)], has_doubts: true })
     }
 
+    /// Returns whether it was interrupted, and no trial has shown what a later search would miss.
+    pub fn may_resume(&self) -> bool {
+        let coverage = self.coverage;
+        let has_usual_topics = |baseline| unknown_topics(baseline, coverage).is_empty();
+        self.is_interrupted
+            && !self.has_findings
+            && self.first_failure.is_none()
+            && self.obstacles.is_empty()
+            && self.doubts.is_empty()
+            && undecided_by_judgment(coverage).is_none()
+            && self.baseline.is_some_and(has_usual_topics)
+    }
+
     fn add_doubts(&self, baseline: &Baseline, reasons: &mut Vec<Undecided>) {
         let mut doubts = blind_spots(baseline, &baseline.scope.claims);
         doubts.extend(race_in_baseline(baseline));

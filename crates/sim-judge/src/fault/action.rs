@@ -296,6 +296,11 @@ impl Action {
         matches!(self.properties().impact, Impact::Pauses | Impact::AddsInstance)
     }
 
+    /// Returns whether more instances run afterward than before.
+    pub const fn leaves_extra_instance(self) -> bool {
+        self.adds_instance() && !matches!(self, Action::RollingReplacement)
+    }
+
     /// Returns whether one more instance runs at any time.
     pub const fn needs_second_instance(self) -> bool {
         self.adds_instance() || matches!(self.properties().impact, Impact::Scales)

@@ -7,7 +7,7 @@ use seedlog::collections::{CollectTree as _, CompactSort as _};
 use super::order::{Rank, Ranked, Tier};
 use super::templates::*;
 use super::traffic::steady_since;
-use super::{Case, Planner, Position, SLOW_START, early_kill};
+use super::{Case, Planner, Position, early_kill};
 use crate::baseline::Baseline;
 use crate::call::{Call, ErrorKind, Protocol, Replication};
 use crate::expiry::Locks;
@@ -243,7 +243,7 @@ impl Planner<'_> {
         let Case { position, is_essential, .. } = case;
         let action = case.main_fault().action;
         let is_expensive = !is_essential
-            && self.baseline.timing.startup > SLOW_START
+            && self.baseline.has_slow_start()
             && (action.starts_instance() || position == Position::First);
         let tier = if is_essential { Tier::Essential } else { Tier::Data };
         // A failure that one quick fault of a whole call shows is easier to understand.

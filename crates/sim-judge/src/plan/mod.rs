@@ -14,13 +14,13 @@ mod records;
 mod recovery;
 mod replay;
 mod requests;
+mod restarts;
 mod scope;
 mod stores;
 mod templates;
 mod traffic;
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use seedlog::collections::{CollectTree as _, CompactSort as _};
 use seedlog::message::Api;
@@ -61,10 +61,10 @@ pub struct Plan {
     pub early_chains: usize,
     /// The requests of recoveries that have got their faults.
     recoveries: BTreeSet<recovery::Point>,
+    /// The processes that the whole plan scales out and in.
+    scaled_processes: BTreeSet<String>,
 }
 
-/// A start that takes longer than this is worth avoiding.
-pub const SLOW_START: Duration = Duration::from_secs(2);
 /// The chains of a search that ends with its essential cases, and of one with slow starts.
 const EARLY_CHAINS: u64 = 8;
 const EARLY_CHAINS_WITH_SLOW_START: u64 = 4;
@@ -80,12 +80,13 @@ impl Plan {
             chains: None,
             early_chains: 0,
             recoveries: BTreeSet::new(),
+            scaled_processes: BTreeSet::new(),
         };
         let planner = Planner::new(baseline, scope, &plan.actions);
         let mut ranked = planner.single_faults(&mut plan.omitted);
         plan.singles = ranked.iter().map(|entry| entry.case.main_fault().clone()).collect();
         plan.chains = (!scope.skips_chains).then(|| Chains::new(&planner, &plan.singles));
-        let is_slow = baseline.timing.startup > SLOW_START;
+        let is_slow = baseline.has_slow_start();
         let chains = if is_slow { EARLY_CHAINS_WITH_SLOW_START } else { EARLY_CHAINS };
         plan.early_chains = chains.div_ceil(scope.shard.count).try_into().unwrap_or(0);
         ranked.extend(planner.pairs());
@@ -114,6 +115,9 @@ impl Plan {
         let repeats = ranked.iter_mut().filter(|entry| planner.repeats_output(&entry.case));
         repeats.for_each(Ranked::make_optional);
         plan.cases = order::sort(ranked);
+        let faults = plan.cases.iter().flat_map(|case| &case.faults);
+        let scalings = faults.filter(|fault| fault.action == ScaleOutAndIn);
+        plan.scaled_processes = scalings.map(|fault| fault.process.clone()).collect_tree();
         plan.cases.retain(|case| case.shard(scope.shard.count) == scope.shard.index);
         plan
     }

@@ -7,7 +7,7 @@ use seedlog::message::produce::Acks;
 
 use super::order::{Rank, Ranked, Tier};
 use super::traffic::{is_repeated_lookup, is_single_job, is_steady, two_phase_timeout};
-use super::{Case, Planner, Position, SLOW_START, early_kill, fault_at};
+use super::{Case, Planner, Position, early_kill, fault_at};
 use crate::fault::Action::{self, *};
 use crate::fault::When::{self, After, Before};
 use crate::fault::{DATA_APIS, Fault, LOOKUP_APIS, OTHER_APIS, Target};
@@ -225,7 +225,7 @@ impl Planner<'_> {
                     let is_essential = essential.is_some();
                     let case = Case { faults: vec![fault], position, is_essential };
                     let is_expensive = !is_essential
-                        && self.baseline.timing.startup > SLOW_START
+                        && self.baseline.has_slow_start()
                         && (action.starts_instance() || case.needs_new_trial());
                     let tier = if is_expensive { Tier::Other } else { tier };
                     let order = essential.unwrap_or(action_order * 100 + api_order);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
@@ -13,6 +13,7 @@ use super::{ProcessError, replace_file};
 use crate::secrets::VARIABLE_PREFIX;
 use crate::shell::{self, variable};
 use crate::spec::{Deployment, Test, Transport};
+use crate::start_cache::CachedStart;
 
 /// The variables that get the address of the cluster. A more specific Spring property overrides a
 /// general one, so all are set. The binders' `configuration` is missing because Spring Cloud Stream
@@ -88,6 +89,7 @@ pub struct Parameters {
     /// The private network of `--isolate`.
     pub network: Option<Arc<Network>>,
     pub image: Option<InImage>,
+    pub cached_start: Option<CachedStart>,
     /// The placeholders and the variables for TLS.
     pub trust: seedlog_logins::Trust,
     /// `{bootstrap}`.
@@ -224,6 +226,7 @@ impl Parameters {
         if let Some(number) = self.instance {
             command.env("SEEDLOG_INSTANCE", number.to_string());
         }
+        command.envs(self.cached_start.iter().flat_map(|start| start.variables(&inherited)));
         let java_options = self.java_options(&inherited)?;
         command.env("JAVA_TOOL_OPTIONS", &java_options);
         for (name, value) in self.variables.iter().filter_map(|it| it.split_once('=')) {
@@ -243,6 +246,7 @@ impl Parameters {
             options.push(format!("-Djava.io.tmpdir={}", self.java_directory()?));
         }
         options.push("-XX:TieredStopAtLevel=1".into());
+        options.extend(self.cached_start.as_ref().and_then(|start| start.java_options(java_path)));
         // The last occurrence of an option wins.
         options.extend(inherited.get("JAVA_TOOL_OPTIONS").cloned());
         Ok(options.join(" "))
@@ -259,12 +263,17 @@ impl Parameters {
                 source: error,
             })?;
         }
-        let mut path = directory.display().to_string();
-        if path.contains(|it: char| it.is_whitespace() || it == '"' || it == '\'') {
-            path = format!("\"{}\"", path.replace('"', "\"'\"'\""));
-        }
-        Ok(path)
+        Ok(java_path(&directory))
     }
+}
+
+/// Quotes a path for `JAVA_TOOL_OPTIONS`.
+fn java_path(path: &Path) -> String {
+    let path = path.display().to_string();
+    if path.contains(|it: char| it.is_whitespace() || it == '"' || it == '\'') {
+        return format!("\"{}\"", path.replace('"', "\"'\"'\""));
+    }
+    path
 }
 
 /// Returns the variables that get an address of the trial.

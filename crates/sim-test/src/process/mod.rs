@@ -250,6 +250,9 @@ impl Workspace {
             Some(image) => words = image.deployment.words(launch.words, fill)?,
             None => words.extend(launch.words.iter().map(|word| fill(word))),
         }
+        if let Some(start) = parameters.and_then(|parameters| parameters.cached_start.as_ref()) {
+            start.replace_jar(&mut words);
+        }
         let mut command = Command::new(&words[0]);
         if let Some(image) = image {
             command.env_clear().env("HOSTNAME", &image.container.host_name);

@@ -156,6 +156,7 @@ impl Judge<'_> {
         let search = self.recording.search.clone();
         let mut results = Results {
             has_plan: search.plan.is_some(),
+            resumed: search.resumed,
             doubts: search.doubts,
             first_failure: search.first_failure,
             shared_files: search.shared_files,

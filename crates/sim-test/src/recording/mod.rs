@@ -32,9 +32,9 @@ const VERSION: u32 = 1;
 const MAX_HEADER_BYTES: u64 = 32;
 const MAX_ENTRY_BYTES: u64 = 1 << 30;
 
+/// A line other than that of a trial.
 #[derive(Deserialize, Serialize)]
 enum Entry {
-    Trial(Box<Finished<ObservationLog>>),
     Search(Box<SearchRecord>),
     End(Ending),
 }
@@ -114,8 +114,12 @@ impl Recording {
             } else if limited.limit() == 0 {
                 return Err(Problem::TooLarge);
             }
+            if let Some(trial) = seedlog_trial_text::from_line(&line) {
+                let trial = trial.map_err(Box::new)?;
+                trials.insert(trial.id, trial);
+                continue;
+            }
             match ron::from_str(&line).map_err(Box::new)? {
-                Entry::Trial(trial) => drop(trials.insert(trial.id, *trial)),
                 Entry::Search(record) => search = Some(*record),
                 Entry::End(end) => ending = Some(end),
             }

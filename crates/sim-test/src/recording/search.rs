@@ -93,6 +93,8 @@ pub struct SearchRecord {
     pub normal_runs: Vec<usize>,
     pub plan: Option<Vec<Entry>>,
     pub omitted: Vec<String>,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub resumed: usize,
     pub counted: Vec<usize>,
     pub confirmations: Vec<Confirmation>,
     pub obstacles: Vec<Obstacle>,
@@ -107,6 +109,10 @@ pub struct SearchRecord {
     pub topics: Option<Topics>,
 }
 
+const fn is_zero(count: &usize) -> bool {
+    *count == 0
+}
+
 impl SearchRecord {
     pub fn new(test: &Test, results: &Results, is_replay: bool, time: Duration) -> SearchRecord {
         SearchRecord {
@@ -118,6 +124,7 @@ impl SearchRecord {
             normal_runs: results.normal_runs.clone(),
             plan: results.has_plan.then(|| results.coverage.entries.clone()),
             omitted: results.coverage.omitted.clone(),
+            resumed: results.resumed,
             counted: results.counted.clone(),
             confirmations: results.findings.iter().map(Confirmation::of).collect(),
             obstacles: results.undecided.iter().map(Obstacle::of).collect(),

@@ -47,7 +47,11 @@ impl Recorder {
     }
 
     fn write(&self, entry: &Entry, secrets: &Secrets) {
-        let text = ron::to_string(entry).map_err(io::Error::other);
+        self.write_line(ron::to_string(entry), secrets);
+    }
+
+    fn write_line(&self, text: Result<String, ron::Error>, secrets: &Secrets) {
+        let text = text.map_err(io::Error::other);
         let State { file, replacements } = &mut *lock(&self.state);
         if let Ok(open) = file
             && let Err(error) =
@@ -59,7 +63,7 @@ impl Recorder {
 
     pub fn add_trial(&self, trial: Finished<ObservationLog>, secrets: &Secrets) {
         lock(&self.state).replacements.add_fields_of(&trial.history);
-        self.write(&Entry::Trial(trial.into()), secrets);
+        self.write_line(seedlog_trial_text::to_line(&trial), secrets);
     }
 
     pub fn add_search(&self, test: &Test, results: &Results, is_replay: bool, time: Duration) {

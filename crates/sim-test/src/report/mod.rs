@@ -36,6 +36,7 @@ use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, framework_name, out
 use crate::fault::{Class, Fault, describe_all};
 use crate::history::describe_duration;
 use crate::invariant::Condition;
+use crate::resume::Resume;
 use crate::search::{Finding, Reruns, Results, SearchError, Undecided};
 use crate::secrets::{Redact, Secrets};
 use crate::spec::Test;
@@ -139,6 +140,7 @@ pub struct Outcome {
     dependencies: Vec<String>,
     /// What follows the replay file in the command that repeats the trial.
     rerun_options: String,
+    resume: Option<Resume>,
     pub(crate) replay_path: Option<String>,
     pub(crate) log_path: Option<String>,
     totals: Totals,
@@ -171,6 +173,7 @@ impl Outcome {
             inputs: test.origins.clone(),
             dependencies: [&test.stores[..], &test.services].concat(),
             rerun_options: test.rerun_options.clone(),
+            resume: None,
             replay_path: None,
             log_path: None,
             totals: Totals::default(),
@@ -306,7 +309,9 @@ impl Outcome {
         if test.names_classes {
             let _ = write!(summary, " ({})", ClassTable::new(test, results).held());
         }
-        let exceptions = [&test.skip[..], accepted.as_slice()].concat();
+        let resumed = (results.resumed > 0)
+            .then(|| format!("{} before --resume", counted(number(results.resumed), "fault")));
+        let exceptions = [&test.skip[..], accepted.as_slice(), resumed.as_slice()].concat();
         if !exceptions.is_empty() {
             let _ = write!(summary, ", except for {}", exceptions.join(", "));
         }
@@ -410,6 +415,7 @@ impl Outcome {
             .undeclared_servers
             .extend(refused.filter(|_| findings.is_empty()).map(|attempt| attempt.to.to_string()));
         outcome.undeclared_servers.dedup();
+        outcome.resume.clone_from(&results.resume);
         outcome.totals = Totals::new(test, &results, time);
         outcome.rows.extend(accept::rows(test, &results));
         outcome.rows.extend(outcome.totals.classes.left_out());
@@ -469,6 +475,15 @@ impl Outcome {
         self.rows.splice(self.advice_rows..self.advice_rows, rows);
         self.replay_path = Some(replay.into());
         self.log_path = log.map(Into::into);
+    }
+
+    /// Adds the command that continues an interrupted search. `arguments` are those of `sim test`.
+    pub fn add_resume_command(&mut self, test: &Test, arguments: &[String]) {
+        let Some(resume) = &self.resume else { return };
+        let command = test.resume_command(resume, arguments);
+        self.totals.json.insert("resume".into(), resume.to_string().into());
+        self.rows.insert(self.advice_rows, ("resume", command));
+        self.trial_rows += 1;
     }
 
     /// Returns the timeline and the application's output, in the order of their times.

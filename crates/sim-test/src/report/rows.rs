@@ -18,7 +18,7 @@ use crate::plan::Case;
 use crate::reactions::Novelty;
 use crate::search::Results;
 use crate::spec::Test;
-use crate::trial::{End, Finished};
+use crate::trial::{End, Finished, Job};
 use crate::verdict::Reason;
 
 /// The most fields that a row lists.
@@ -101,6 +101,9 @@ pub fn describe_rounds(trial: &Finished, coverage: &Coverage) -> Vec<String> {
         let result = match (coverage.entries.get(round.job.id), &trial.end) {
             (Some(Entry { status: Status::Waiting, .. }), _) => "stopped".to_owned(),
             (Some(Entry { status, .. }), _) => format!("{} {}", status.key(), status.detail()),
+            (None, _) if round.job.id == Job::UNPLANNED && round.is_complete => {
+                "not in the plan".to_owned()
+            }
             (None, End::Stalled(reason)) if !round.is_complete => {
                 format!("rerun stalled: {reason}")
             }

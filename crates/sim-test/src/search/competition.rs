@@ -8,9 +8,6 @@ use crate::process::lock;
 use crate::spec::Test;
 use crate::trial::{Context, End, Finished, Job};
 
-/// The ID of a round that is not in the plan.
-const UNPLANNED: usize = usize::MAX;
-
 /// Returns the test with one instance of each process but some.
 fn with_one_instance(test: &Test, exceptions: &[&str]) -> Test {
     let mut test = test.clone();
@@ -116,7 +113,7 @@ impl Search<'_> {
         if !baseline.lacks_competition() {
             return Ok(None);
         }
-        let job = Job { id: UNPLANNED, case: Case::new(Vec::new(), Position::Middle, true) };
+        let job = Job { id: Job::UNPLANNED, case: Case::new(Vec::new(), Position::Middle, true) };
         let activity = "running all instances and copies together, without faults";
         self.run_control(baseline, &[job].into(), activity, self.deadline)
     }

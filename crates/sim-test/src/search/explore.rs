@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 
 use seedlog::collections::CompactSort as _;
 
+use seedlog_sim_run::delivery::counted;
+
 use super::bugs::Bugs;
 use super::confirm::{Doubtful, InputLimit, Suspect};
 use super::progress::Progress;
@@ -20,8 +22,9 @@ use crate::blind_spots::{blind_spots, unjudged_order, untested_rules};
 use crate::claim::{Kind, highest_bound};
 use crate::coverage::{Coverage, Extent, Status};
 use crate::fault::{Fault, describe_all};
-use crate::plan::{Case, SLOW_START};
-use crate::report::{describe_requests, describe_rounds};
+use crate::plan::{Case, Plan};
+use crate::report::{describe_requests, describe_rounds, number};
+use crate::resume::Resume;
 use crate::trial::{Context, Finished, Job, Miss, Schedule, Seed, State, run_with_faults};
 use crate::undecided::UndecidedReason;
 use crate::untested;
@@ -137,7 +140,10 @@ impl Schedule for Cases<'_> {
 
     fn is_aborted(&self, current: &Job) -> bool {
         let exploration = self.exploration;
-        let is_optional = !current.case.is_essential && !exploration.is_slow(&current.case);
+        // An essential case may follow the round that scales in.
+        let is_optional = !current.case.is_essential
+            && current.id != Job::UNPLANNED
+            && !exploration.is_slow(&current.case);
         exploration.should_stop()
             || (is_optional && Instant::now() >= exploration.soft_deadline)
             || self.is_cancelled(current)
@@ -208,7 +214,7 @@ impl Work for Exploration<'_> {
     }
 
     fn is_ramping_up(&self) -> bool {
-        let per_core = if self.baseline.timing.startup > SLOW_START { 1 } else { 3 };
+        let per_core = if self.baseline.has_slow_start() { 1 } else { 3 };
         self.context.starting.load(Ordering::Relaxed) >= self.cores * per_core
     }
 
@@ -258,7 +264,9 @@ impl Search<'_> {
         for warning in untested::warnings(baseline) {
             (self.console.line)(&format!("warning: {warning}"));
         }
-        let plan = self.plan(baseline, speed.unwrap_or(1));
+        let mut plan = self.plan(baseline, speed.unwrap_or(1));
+        let resume = self.resume(&mut plan, results);
+        let planned = plan.cases.len();
         let deadline = self.deadline_for(&plan);
         // A small shard may have no essential case, and cannot hold without any case.
         let is_all_optional = plan.cases.iter().all(|case| !case.is_essential);
@@ -323,8 +331,27 @@ impl Search<'_> {
             }
         }
         results.undecided.extend(dismissed.limits.into_iter().map(|limit| limit.undecided));
+        let next = resume.after(&results.coverage, planned);
+        results.resume = Some(next).filter(Resume::has_finished_case);
         self.conclude(baseline, reasons, results);
         Ok(())
+    }
+
+    /// Removes the cases that earlier searches have finished, and returns where this one starts.
+    fn resume(&self, plan: &mut Plan, results: &mut Results) -> Resume {
+        let test = self.context.test;
+        let start = Resume::start(test.digest(), &plan.cases);
+        let Some(given) = &test.resume else { return start };
+        if !given.has_same_plan(&start) {
+            (self.console.line)(
+                "note: the options or the plan have changed, so --resume leaves out nothing",
+            );
+            return start;
+        }
+        results.resumed = given.remove_from(&mut plan.cases);
+        let faults = counted(number(results.resumed), "fault");
+        (self.console.line)(&format!("continuing without the {faults} that were tested earlier"));
+        given.clone()
     }
 
     /// Adds the reasons why a finished search cannot hold.

@@ -12,7 +12,7 @@ const MIN_SPEED: u32 = 5;
 /// A connection that has prevented skipping for less time does not explain a low speed.
 const MIN_BLOCKED: Duration = Duration::from_millis(300);
 
-/// Why a test needs the real clock.
+/// Why a test needs the real clock, or the plain command.
 #[derive(Debug, thiserror::Error)]
 pub enum Fallback {
     #[error(transparent)]
@@ -35,6 +35,8 @@ pub enum Fallback {
     Slow(u32),
     #[error("without faults, the application behaves differently with the simulated clock")]
     Differs,
+    #[error("without faults, the application behaves differently with the start cache")]
+    StartCache,
     #[error("a failure occurred only while an outside server's clock was behind")]
     NotRepeated,
     #[error("a trial did not start ({0})")]

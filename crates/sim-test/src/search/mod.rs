@@ -30,6 +30,7 @@ mod scheduler;
 mod scope;
 mod sequence;
 mod shrink;
+mod start_cache;
 mod topic_names;
 
 use std::cell::{Cell, RefCell};
@@ -95,6 +96,7 @@ struct Search<'a> {
     deadline: Instant,
     /// When reruns are aborted.
     rerun_deadline: Option<Instant>,
+    is_replay: bool,
     jobs: Jobs,
 }
 
@@ -305,6 +307,7 @@ fn with_context<T>(
         stores: &[],
         user_postgres: &user_postgres,
         kafka: None,
+        start_cache: None,
         may_trace: true,
         shared,
         records: false,
@@ -400,6 +403,7 @@ fn test_topics(
     if results.baseline.is_some() && inputs.guessed_framing() != context.inputs.guessed_framing() {
         test.spec.framing = inputs.guessed_framing();
     }
+    test.options.plain_start |= results.needs_plain_start;
     if inputs.is_fixed && !context.inputs.is_fixed {
         test.spec.time_step = Some("100ms".into());
     }
@@ -415,14 +419,14 @@ fn run_with_fallback(
 ) -> Result<adapt::Attempt, SearchError> {
     let preparation = started.elapsed();
     let options = &context.test.options;
-    let mut result = run_phases(context, mode, console, started, preparation);
+    let mut result = run_with_cache(context, mode, console, started, preparation);
     if matches!(result, Err(SearchError::Clock(Fallback::Differs))) && context.is_self_contained() {
         (console.line)(&format!(
             "using the network and the date of this machine, because {}",
             Fallback::Differs
         ));
         context.shared.use_host();
-        result = run_phases(context, mode, console, started, preparation);
+        result = run_with_cache(context, mode, console, started, preparation);
     }
     match result {
         Err(SearchError::Clock(reason)) if options.clock.is_none() && !options.exact => {
@@ -430,7 +434,7 @@ fn run_with_fallback(
             // What the clock does not support, such as a debugger, may not work under any tracer.
             let may_trace = !matches!(reason, Fallback::Unsupported(_));
             let context = Context { clock: ClockKind::Real, may_trace, ..*context };
-            let mut attempt = run_phases(&context, mode, console, started, preparation)?;
+            let mut attempt = run_with_cache(&context, mode, console, started, preparation)?;
             attempt.results.fallback = Some(reason.to_string());
             Ok(attempt)
         }
@@ -438,7 +442,32 @@ fn run_with_fallback(
     }
 }
 
-/// Runs the phases with one clock. `spent` is the part of the budget that is already used.
+/// Runs the phases with one clock, and repeats them if the start cache changes the result. `spent`
+/// is the part of the budget that is already used.
+fn run_with_cache(
+    context: &Context<'_>,
+    mode: Mode<'_>,
+    console: &Console<'_>,
+    started: Instant,
+    spent: Duration,
+) -> Result<adapt::Attempt, SearchError> {
+    if context.clock.is_simulated() {
+        fallback::check_system(context.test)?;
+    }
+    let before = Instant::now();
+    let cache = start_cache::prepare(context, console)?;
+    let cached = &Context { start_cache: cache.as_ref(), ..*context };
+    match run_phases(cached, mode, console, started, spent + before.elapsed()) {
+        Err(SearchError::Clock(reason @ Fallback::StartCache)) => {
+            (console.line)(&format!("using --plain-start, because {reason}"));
+            let mut attempt = run_phases(context, mode, console, started, spent)?;
+            attempt.results.needs_plain_start = true;
+            Ok(attempt)
+        }
+        result => result,
+    }
+}
+
 fn run_phases(
     context: &Context<'_>,
     Mode { skipped, replayed, kafka, .. }: Mode<'_>,
@@ -447,9 +476,6 @@ fn run_phases(
     spent: Duration,
 ) -> Result<adapt::Attempt, SearchError> {
     let test = context.test;
-    if context.clock.is_simulated() {
-        fallback::check_system(test)?;
-    }
     // The budget in a replay file was chosen for a search, which may have had a faster clock.
     let is_slower = replayed.is_some() && !context.clock.is_simulated();
     let limit = if test.has_time_limit && !is_slower {
@@ -467,6 +493,7 @@ fn run_phases(
         soft_deadline: Instant::now() + test.budget.saturating_sub(spent),
         deadline: Instant::now() + limit.saturating_sub(spent),
         rerun_deadline: None,
+        is_replay: replayed.is_some(),
         jobs: if runs_alone { Jobs::ONE } else { Jobs::new(test.spec.jobs) },
     };
     let mut attempt =

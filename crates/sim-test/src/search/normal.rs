@@ -136,7 +136,7 @@ impl Search<'_> {
     }
 
     /// Returns whether the run with the real clock must be one of the two that are compared.
-    fn contradicts(&self, real: &Finished, simulated: &Finished) -> bool {
+    pub(super) fn contradicts(&self, real: &Finished, simulated: &Finished) -> bool {
         if simulated.end != End::Settled || real.history.evaluations.violation.is_some() {
             return real.end == End::Settled || simulated.end == End::Settled;
         }
@@ -166,14 +166,18 @@ impl Search<'_> {
             lacks_server(run) || self.waits_long(run) || run.history.evaluations.violation.is_some()
         };
         let has_settled = runs.iter().any(|run| run.end == End::Settled);
+        // The search that has recorded a trial has compared the clocks.
+        let is_compared = self.is_replay && test.options.trial.is_some() && has_settled;
         let needs_real_run = clock.is_simulated()
             && test.options.clock.is_none()
             && !test.options.exact
+            && !is_compared
             && test.step_layout().wait <= test.idle
             && !runs.iter().any(is_decided)
             && !(has_settled && matches!(&runs[..], [one, other] if self.differ(one, other)));
-        if needs_real_run
-            && let Some(real) = self.run_with_clock(ClockKind::Real, 1)?.pop()
+        let real = if needs_real_run { self.run_plain(ClockKind::Real)? } else { None };
+        self.compare_with_plain_start(&runs, real.as_ref())?;
+        if let Some(real) = real
             && let Some(simulated) = runs.pop_if(|simulated| self.contradicts(&real, simulated))
         {
             return Ok(vec![real, simulated]);
@@ -264,7 +268,7 @@ impl Search<'_> {
     }
 
     /// Returns whether two runs differ, of which at least one has settled.
-    fn differ(&self, one: &Finished, other: &Finished) -> bool {
+    pub(super) fn differ(&self, one: &Finished, other: &Finished) -> bool {
         let Context { test, inputs, .. } = self.context;
         // Windows differ until the event times are fixed.
         let has_windows = !inputs.is_fixed && (shows_state(test, one) || shows_state(test, other));
@@ -284,8 +288,8 @@ impl Search<'_> {
             && !runs.iter().any(lacks_server)
             && self.has_time()
             && self.differ(real, simulated)
-            && let [control] = &self.run_with_clock(ClockKind::Real, 1)?[..]
-            && !self.differ(real, control)
+            && let Some(control) = self.run_plain(ClockKind::Real)?
+            && !self.differ(real, &control)
         {
             return Err(Fallback::Differs.into());
         }

@@ -18,6 +18,7 @@ use crate::digest::Digest;
 use crate::discovery::{TopicChoice, TopicsSeen};
 use crate::fault::Fault;
 use crate::report::Settings;
+use crate::resume::Resume;
 use crate::scope::Scope;
 use crate::trial::Finished;
 use crate::undecided::UndecidedReason;
@@ -103,6 +104,10 @@ pub struct Results {
     /// The files that all trials share, if there are any.
     pub shared_files: Option<String>,
     pub has_plan: bool,
+    /// The number of cases that `--resume` has left out.
+    pub resumed: usize,
+    /// Where another search can continue.
+    pub resume: Option<Resume>,
     pub coverage: Coverage,
     /// The latest result of each entry of the coverage, by its index.
     pub measurements: BTreeMap<usize, Measurement>,
@@ -117,6 +122,8 @@ pub struct Results {
     pub sample: Option<Example>,
     pub clock: ClockKind,
     pub fallback: Option<String>,
+    /// Whether the start cache has changed what the application does.
+    pub needs_plain_start: bool,
     pub times: Times,
     /// The topics, if they were discovered.
     pub topics: Option<Topics>,
@@ -151,9 +158,9 @@ impl Results {
     /// Returns the judge's pass, or else keeps its reasons.
     pub fn conclude(&mut self, test: &Settings) -> Option<Pass> {
         self.sample.take_if(|_| self.is_interrupted);
-        // Another shard may have the essential faults of a class.
-        let classes =
-            if test.names_classes && test.shard.count == 1 { &test.classes[..] } else { &[] };
+        // Another shard or an earlier search may have the essential faults of a class.
+        let is_whole = test.shard.count == 1 && self.resumed == 0;
+        let classes = if test.names_classes && is_whole { &test.classes[..] } else { &[] };
         let record = TestRecord {
             baseline: self.baseline.as_ref(),
             coverage: &self.coverage,
@@ -164,6 +171,7 @@ impl Results {
             doubts: std::mem::take(&mut self.doubts),
             first_failure: self.first_failure.take(),
         };
+        self.resume.take_if(|_| !record.may_resume());
         match record.conclude() {
             Ok(pass) => Some(pass),
             Err(NoPass { reasons, has_doubts }) => {

@@ -70,7 +70,9 @@ impl Slot {
 
     /// Gives back the cases. Those that have a result get it afterward.
     fn release(&self, coverage: &mut Coverage) {
-        self.batch.jobs.iter().for_each(|job| coverage.entries[job.id].status = Status::Waiting);
+        for job in self.batch.jobs.iter().filter(|job| job.id != Job::UNPLANNED) {
+            coverage.entries[job.id].status = Status::Waiting;
+        }
     }
 }
 
@@ -105,10 +107,14 @@ impl Sequence {
         while let Some(job) = next.take() {
             state.rounds += 1;
             state.have_leaders_moved |= job.case.faults.iter().any(|it| it.action.moves_leaders());
-            if state.rounds < self.max_rounds && !ends_trial(&job.case) {
+            let scale_in = coverage.scale_in_after(&job.case);
+            if state.rounds < self.max_rounds && (scale_in.is_some() || !ends_trial(&job.case)) {
                 next = coverage.take(Some(state));
             }
             jobs.push_back(job);
+            jobs.extend(
+                scale_in.filter(|_| next.is_some()).map(|case| Job { id: Job::UNPLANNED, case }),
+            );
         }
         Some(jobs)
     }

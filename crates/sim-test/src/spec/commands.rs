@@ -14,6 +14,7 @@ use super::upgrade::{Upgrade, Words};
 use super::{ContainerOptions, Process, SearchOptions, SetupJob, Spec, Test, dotenv, is_url};
 use crate::claim::Kind;
 use crate::fault::Fault;
+use crate::resume::Resume;
 use crate::secrets::{
     self, Found, Redact, Redacted, Scanner, Secret, Secrets, Syntax, VARIABLE_PREFIX, Variables,
 };
@@ -313,6 +314,25 @@ impl Test {
             }
         }
         options
+    }
+
+    /// Returns the command that continues a search, from the arguments of `sim test`.
+    pub(crate) fn resume_command(&self, resume: &Resume, arguments: &[String]) -> String {
+        let end = arguments.iter().position(|word| word == "--").unwrap_or(arguments.len());
+        let mut options = arguments[..end].to_vec();
+        if let Some(index) = options.iter().position(|word| word == "--resume") {
+            options.drain(index..=index + 1);
+        }
+        options.retain(|word| !word.starts_with("--resume="));
+        let mut words = self.hide(&options, Syntax::Arguments);
+        if let Some((separator, command)) = arguments[end..].split_first() {
+            words.push(separator.clone());
+            words.extend(
+                self.hide(command, Syntax::of_command(command, &self.application_directory)),
+            );
+        }
+        let words = words.iter().map(|word| format!(" {}", shell_word(&self.printable(word))));
+        format!("sim test --resume {resume}{}", String::from_iter(words))
     }
 
     /// Returns a scenario that repeats the test with these faults, for the current directory.

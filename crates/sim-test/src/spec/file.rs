@@ -45,6 +45,7 @@ pub const OPTION_KEYS: &[&str] = &[
     "ignore-call",
     "ignore-process",
     "clock",
+    "plain-start",
     "schedule-seed",
     "start-time",
     "trial",

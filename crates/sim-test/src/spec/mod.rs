@@ -77,6 +77,7 @@ use crate::fault::Class;
 use crate::history::Destination;
 use crate::plan::Shard;
 use crate::recording::Recorder;
+use crate::resume::Resume;
 use crate::secrets::{Secrets, Variables};
 
 const DEFAULT_PARTITIONS: u32 = 2;
@@ -141,6 +142,8 @@ pub struct Test {
     pub options: SearchOptions,
     /// The part of the plan to run.
     pub shard: Shard,
+    /// What earlier searches have finished.
+    pub resume: Option<Resume>,
     pub(crate) has_file: bool,
     /// Whether the command line has replaced the command of a replay file.
     has_other_command: bool,
@@ -485,6 +488,7 @@ impl Test {
             kafka: None,
             tls: seedlog_logins::Tls::default(),
             repeats_loss: false,
+            resume: None,
             start_time: Arc::default(),
             shard: Shard::new(0, 1),
             max_recovery: claimed.recovery,

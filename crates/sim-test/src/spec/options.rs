@@ -339,6 +339,11 @@ pub struct SearchOptions {
     /// faults can last for minutes [default: simulated where it works].
     #[arg(long, help_heading = "Search")]
     pub clock: Option<ClockKind>,
+    /// Run the command as it is: do not unpack a Spring Boot jar, and use no class data archive or
+    /// compile cache. Starts then take longer.
+    #[arg(long, help_heading = "Search")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub plain_start: bool,
     /// The seed from which a replay derives those of its trials, instead of `seed`.
     #[arg(skip)]
     pub schedule_seed: Option<u64>,
@@ -410,6 +415,7 @@ impl SearchOptions {
             ignore_error,
             env_file,
             clock,
+            plain_start,
             schedule_seed,
             start_time,
             trial,
@@ -464,6 +470,7 @@ impl SearchOptions {
         self.start_time = self.start_time.or(start_time);
         self.trial = self.trial.take().or(trial);
         self.exact |= exact;
+        self.plain_start |= plain_start;
         self.keep_going |= keep_going;
         self.skip.splice(..0, skip);
         self.ignore_topic.splice(..0, ignore_topic);

@@ -21,6 +21,7 @@ use crate::inputs::Inputs;
 use crate::process::{KnownServers, Peer, Policy, UserPostgres, Workspace, lock, real_clock};
 use crate::queries::KnownColumns;
 use crate::spec::Test;
+use crate::start_cache::StartCache;
 use crate::undecided::UndecidedReason;
 
 /// What the trials of a test tell each other and the search, also across a change of the clock.
@@ -66,6 +67,7 @@ pub struct Context<'a> {
     pub stores: &'a [PreparedStore],
     pub user_postgres: &'a UserPostgres,
     pub kafka: Option<&'a Kafka>,
+    pub start_cache: Option<&'a StartCache>,
     /// Whether trials record their clusters.
     pub records: bool,
     /// Whether the application can be traced with the real clock.
@@ -107,6 +109,11 @@ impl<'a> Context<'a> {
         self.clock.is_simulated()
             && !self.shared.uses_host.load(Ordering::Relaxed)
             && self.test.outside_servers().is_empty()
+    }
+
+    /// Returns whether the trial only starts the application, to fill the start cache.
+    pub(super) fn fills_cache(&self) -> bool {
+        self.start_cache.is_some_and(|cache| cache.is_filling)
     }
 
     pub(super) fn recording(&self, root: &Path) -> Option<PathBuf> {

@@ -113,6 +113,8 @@ impl Fork<'_> {
             copy_number: FIRST_COPY + self.number * STORE_VARIANTS + variant,
             log: std::env::var_os(LOG_VARIABLE)
                 .map(|directory| PathBuf::from(directory).join(log_name)),
+            // A JVM that prepares an archive looks at every jar again for each class.
+            has_real_file_times: self.context.fills_cache(),
             ..Settings::default()
         };
         let is_second_run =
@@ -133,8 +135,10 @@ impl Fork<'_> {
 
     /// Is like [`drive`], but returns the log of the history.
     pub fn run(&self) -> Result<Option<Finished<ObservationLog>>, Fatal> {
-        std::fs::create_dir_all(self.root)
-            .map_err(|source| Fatal::Directory { path: self.root.into(), source })?;
+        let failure = |source| Fatal::Directory { path: self.root.into(), source };
+        std::fs::create_dir_all(self.root).map_err(failure)?;
+        let cache = self.context.start_cache;
+        cache.map_or(Ok(()), |cache| cache.copy_to(self.root)).map_err(failure)?;
         let reserved_ports = port::reserve();
         let settings = &self.settings();
         let work = |scheduler: &'static Controller| {
@@ -156,6 +160,9 @@ impl Fork<'_> {
         let running = ForkBlocker::allow_forks(|| seedlog_scheduler::start(settings, &work))?;
         let ending = self.serve(&running).map_err(Error::from)?;
         ForkBlocker::allow_forks(|| running.wait())?;
+        if let Some(cache) = cache.filter(|cache| cache.is_filling) {
+            cache.fill_from(self.root).map_err(failure)?;
+        }
         self.keep(*ending.ok_or_else(|| Error::Ended("no result".into()))?)
     }
 

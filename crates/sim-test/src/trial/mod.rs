@@ -25,5 +25,7 @@ pub use machine::{Hint, silent_member};
 #[cfg(test)]
 pub use record::Observations;
 pub use record::{End, Finished, Job, Miss, Note, State};
-pub use run::{Schedule, run_for_discovery, run_with_faults, run_without_faults};
+pub use run::{
+    Schedule, run_for_discovery, run_to_fill_cache, run_with_faults, run_without_faults,
+};
 pub use seed::Seed;

@@ -166,6 +166,15 @@ pub fn run_without_faults(
     Ok(best)
 }
 
+/// Starts the application, and stops it when it is ready for inputs.
+pub fn run_to_fill_cache(
+    context: &Context<'_>,
+    is_aborted: &dyn Fn() -> bool,
+) -> Result<Finished, Fatal> {
+    let caller = Caller { is_aborted: &|_| is_aborted(), next_job: &|_| None, hint: &|_| {} };
+    drive(context, Purpose::Normal { wrong_servers: &[] }, &caller)
+}
+
 /// Starts the application once, and sends inputs to those of some topics that it reads.
 pub fn run_for_discovery(
     context: &Context<'_>,

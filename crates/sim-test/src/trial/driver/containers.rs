@@ -114,6 +114,8 @@ impl<'a> Containers<'a> {
         }
         // The placeholders have paths in it.
         mounts.push(Mount::new(&self.root, &self.root));
+        let cache = parameters.cached_start.iter().map(|start| &start.directory);
+        mounts.extend(cache.map(|directory| Mount::new(directory, directory)));
         for template in &self.test.templates {
             let target = template.path.iter().map(|path| deployment.working_directory.join(path));
             mounts.extend(

@@ -180,11 +180,13 @@ impl<'a> Instances<'a> {
         }
         parameters.variables.extend(test.processes[index].env.iter().cloned());
         parameters.render_templates(test).map_err(Fatal::Command)?;
+        let upgrade = test.upgrade_of(instance.process()).filter(|_| is_upgraded);
+        let cache = self.context.start_cache.filter(|_| upgrade.is_none());
+        parameters.cached_start = cache.and_then(|cache| cache.for_process(index));
         parameters.image =
             self.containers.prepare(instance.process(), instance.name(), &parameters)?;
         // An observer would take the paths of a container for those of this machine.
         parameters.observer.take_if(|_| parameters.image.is_some());
-        let upgrade = test.upgrade_of(instance.process()).filter(|_| is_upgraded);
         let group = workspace
             .start_application(upgrade.unwrap_or(&test.processes[index].command), test, &parameters)
             .map_err(Fatal::Command)?;
@@ -203,6 +205,26 @@ impl<'a> Instances<'a> {
             }
             _ => group.signal(signal),
         }
+    }
+
+    /// Returns the processes of the instances that write their start cache when they exit.
+    fn writers_of_cache(&self) -> impl Iterator<Item = &Group<'a>> {
+        let writers = self.groups().filter(|(instance, _)| {
+            let mut processes = self.context.test.processes.iter();
+            let index = processes.position(|process| process.name == instance.process());
+            self.context.start_cache.zip(index).is_some_and(|(cache, it)| cache.awaits_exit(it))
+        });
+        writers.map(|(_, group)| group)
+    }
+
+    pub fn terminate_for_cache(&self) {
+        self.writers_of_cache().for_each(|group| _ = group.signal(Signal::SIGTERM));
+    }
+
+    pub fn are_writing_cache(&mut self) -> bool {
+        // This reaps the commands that have ended.
+        self.exits();
+        self.writers_of_cache().any(Group::has_processes)
     }
 
     /// Ends the trial with a thread dump if the test asks for one.

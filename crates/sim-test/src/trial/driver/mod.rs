@@ -13,6 +13,7 @@ mod networks;
 mod router;
 mod setup;
 mod skipping;
+mod start_cache;
 mod user_rules;
 
 use std::collections::BTreeSet;
@@ -98,6 +99,8 @@ struct Driver<'a> {
     stores: TrialStores,
     clock: Clock,
     skipping: Skipping,
+    /// Whether the application has started in the trial that fills the start cache.
+    is_ready_to_fill: bool,
     started: RealInstant,
 }
 
@@ -261,6 +264,7 @@ impl<'a> Driver<'a> {
             proxies,
             stores,
             skipping: Skipping::default(),
+            is_ready_to_fill: false,
             started: RealInstant::now(),
             clock,
         })
@@ -284,6 +288,9 @@ impl<'a> Driver<'a> {
             self.record()?;
             self.poll_commands()?;
             self.handle(Event::Polled(Box::new(self.status(firings))))?;
+            if self.is_ready_to_fill {
+                return self.finish_filling();
+            }
             self.poll_steps();
             if self.trial.job().is_none() {
                 self.instances.observe();
@@ -462,6 +469,7 @@ impl<'a> Driver<'a> {
             Action::Probe(probes) => results.extend(self.instances.probe(probes)),
             Action::ExpireSessions(instance) => self.cluster.expire_sessions(history, &instance),
             Action::ExpireTransaction(open) => self.cluster.expire_transaction(history, open),
+            Action::PrepareInputs if self.context.fills_cache() => self.is_ready_to_fill = true,
             Action::PrepareInputs => results.extend(self.prepare_inputs()?),
             Action::Send(inputs) => self.source.send(&mut *self.cluster, inputs),
             Action::RunStep(task) => {

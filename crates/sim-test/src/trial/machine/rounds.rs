@@ -293,11 +293,31 @@ impl<'a> Rounds<'a> {
             || app.records.affects_later_rounds
             || (app.is_loaded() && inputs.len() > MAX_REUSED_INPUTS)
             || (!app.test.queries.is_empty() && inputs.len() > MAX_QUERIED_INPUTS)
-            || self.faults.fired().any(Fault::affects_later_rounds);
+            || !self.has_usual_instances(app);
         self.baseline.can_repeat
             && !is_rejecting
             && inputs.len() * 2 <= app.inputs.capacity()
             && (app.is_rerun || !affects_next)
+    }
+
+    /// Returns whether the faults have left no change, other than an instance that the next round
+    /// ends. Only the simulated clock plans such a round.
+    fn has_usual_instances(&self, app: &App<'_>) -> bool {
+        let mut lasting = self.faults.fired().filter(|fault| fault.affects_later_rounds());
+        match lasting.next() {
+            Some(fault) => {
+                fault.action.leaves_extra_instance()
+                    && lasting.next().is_none()
+                    && app.is_simulated()
+                    && app.has_only_first_instances(&fault.process, 1)
+            }
+            // The plan has this round only after such an instance.
+            None if self.round.job.id == Job::UNPLANNED => {
+                let mut faults = self.round.job.case.faults.iter();
+                faults.all(|fault| app.has_only_first_instances(&fault.process, 0))
+            }
+            None => true,
+        }
     }
 
     /// Returns the number of inputs that follow the recovery.

@@ -250,6 +250,19 @@ impl<'a> App<'a> {
         missing.map(|process| &*process.name)
     }
 
+    /// Returns the number of instances that a process usually has.
+    pub fn usual_instances(&self, process: &str) -> usize {
+        let found = self.test.processes.iter().find(|other| other.name == process);
+        found.and_then(|found| found.instances?.try_into().ok()).unwrap_or(1)
+    }
+
+    /// Returns whether a process has its usual instances and some more, numbered in the order of
+    /// their starts.
+    pub fn has_only_first_instances(&self, process: &str, extra: usize) -> bool {
+        let numbers = self.supervisor.running_of(process).map(|instance| instance.number);
+        numbers.eq(1..=self.usual_instances(process) + extra)
+    }
+
     pub fn start(&mut self, process: &str) -> Instance {
         let id = Instance::new(process, self.supervisor.of_process(process).count() + 1);
         let siblings = self.supervisor.alive().filter(|other| other.id.process() == process);

@@ -64,7 +64,12 @@ impl Context<'_> {
 
     pub(super) fn scale_out_and_in(self) -> Vec<Step> {
         let mut steps = vec![self.release()];
-        steps.extend(start_and_terminate(DeployStep::TerminateNewest, true));
+        if self.has_extra_instance {
+            use DeployStep::*;
+            steps.extend([TerminateNewest, Exit, Rebalance, Reassignment].map(Step::Deploy));
+        } else {
+            steps.extend(start_and_terminate(DeployStep::TerminateNewest, true));
+        }
         steps
     }
 

@@ -234,6 +234,8 @@ impl Injection {
             brokers: &app.status.cluster.running_brokers,
             processes: &processes,
             instances: app.supervisor.running_of(instance.process()).count().max(1),
+            has_extra_instance: self.fault.trigger == Trigger::Inputs
+                && app.has_only_first_instances(instance.process(), 1),
             is_during_outage: self.is_during_outage,
             acts_at_rest: app.acts_at_rest,
             sends_per_input: self.sends_per_input(app),

@@ -103,6 +103,8 @@ pub struct Context<'a> {
     pub processes: &'a [&'a str],
     /// The number of running instances of the fault's process.
     pub instances: usize,
+    /// Whether an earlier round has left one more of them than usual.
+    pub has_extra_instance: bool,
     pub is_during_outage: bool,
     /// Whether each step is taken while the application is at rest.
     pub acts_at_rest: bool,

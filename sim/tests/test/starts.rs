@@ -1,0 +1,108 @@
+//! The start cache of a JVM, and a search that continues another.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::chains::{FAILED_SEND, replay};
+use super::determinism::{project, report};
+use super::verdicts::{expect, run};
+use super::{sim, stop};
+
+/// It records how it was started, and runs the Python service.
+const APP: &str = r#"
+public class App {
+    public static void main(String[] words) throws Exception {
+        boolean isPacked = System.getProperty("packed") != null;
+        if (!isPacked && System.getenv("NEEDS_LAUNCHER") != null) System.exit(1);
+        boolean isShared = System.getenv("JAVA_TOOL_OPTIONS").contains("SharedArchiveFile");
+        System.out.println("packed: " + isPacked + ", archive: " + isShared);
+        System.exit(new ProcessBuilder(words).inheritIO().start().waitFor());
+    }
+}"#;
+const LAUNCHER: &str = r#"
+package org.springframework.boot.loader.launch;
+
+public class JarLauncher {
+    public static void main(String[] words) throws Exception {
+        System.setProperty("packed", "");
+        Class.forName("App").getMethod("main", String[].class).invoke(null, (Object) words);
+    }
+}"#;
+const BUILD: &str = "javac -d . App.java JarLauncher.java && mkdir -p BOOT-INF/classes &&
+    cp App.class BOOT-INF/classes && jar cfm service.jar manifest App.class org BOOT-INF";
+
+/// Returns a project whose command is a jar with the layout of Spring Boot.
+fn boot_project(name: &str, mode: &str) -> Option<PathBuf> {
+    let directory = project(name, mode)?;
+    if Command::new("javac").arg("--version").output().is_err() {
+        writeln!(std::io::stderr(), "skipped: javac is not installed").expect("it prints");
+        return None;
+    }
+    let test = fs::read_to_string(directory.join("test.toml")).expect("the file exists");
+    let manifest =
+        "Main-Class: org.springframework.boot.loader.launch.JarLauncher\nStart-Class: App\n";
+    for (file, text) in [
+        ("App.java", APP),
+        ("JarLauncher.java", LAUNCHER),
+        ("manifest", manifest),
+        ("test.toml", &test.replace("command = [", "command = ['java', '-jar', 'service.jar', ")),
+    ] {
+        fs::write(directory.join(file), text).expect("the file is writable");
+    }
+    let build = Command::new("sh").args(["-c", BUILD]).current_dir(&directory).status();
+    assert!(build.is_ok_and(|status| status.success()));
+    Some(directory)
+}
+
+fn log(directory: &Path, number: usize) -> String {
+    fs::read_to_string(directory.join(format!("service-{number}.log"))).expect("there is a log")
+}
+
+#[test]
+fn a_boot_jar_starts_unpacked_and_with_an_archive_unless_the_user_forbids_it() {
+    let Some(directory) = &boot_project("boot-jar", "drops") else { return };
+    expect(replay(directory, &[FAILED_SEND], &[]), 1, "never reached invoices");
+    assert!(log(directory, 1).contains("packed: false, archive: true"), "{}", log(directory, 1));
+    expect(replay(directory, &[FAILED_SEND], &["--plain-start"]), 1, "never reached invoices");
+    assert!(log(directory, 2).contains("packed: true, archive: false"), "{}", log(directory, 2));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_jar_that_needs_its_launcher_has_the_same_finding() {
+    let Some(directory) = &boot_project("needs-launcher", "drops") else { return };
+    let options = ["test.toml", "--faults", "errors", "--env", "NEEDS_LAUNCHER=1"];
+    assert_eq!(report(directory, &options)["verdict"], "violated");
+    assert!(log(directory, 1).contains("packed: true"), "{}", log(directory, 1));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_jar_whose_outputs_depend_on_its_launcher_keeps_the_plain_command_in_its_replay_file() {
+    let Some(directory) = &boot_project("other-outputs", "drops") else { return };
+    let source = APP
+        .replace("System.exit(new", "if (!isPacked) words[2] = \"sends-twice\"; System.exit(new");
+    fs::write(directory.join("App.java"), source).expect("the file is writable");
+    let build = Command::new("sh").args(["-c", BUILD]).current_dir(directory).status();
+    assert!(build.is_ok_and(|status| status.success()));
+    let search = run(directory, &["test", "test.toml", "--faults", "errors"]);
+    expect(search, 1, "using --plain-start");
+    let file = fs::read_to_string(directory.join("service-1.toml")).expect("there is a file");
+    assert!(file.contains("plain-start = true"), "{file}");
+}
+
+#[test]
+fn an_interrupted_search_prints_the_command_that_continues_it() {
+    let Some(directory) = &project("resume", "exits") else { return };
+    let options = ["test.toml", "--faults", "errors", "--budget", "essential", "--jobs", "1", "-v"];
+    let mut search = sim(directory).arg("test").args(options).spawn().expect("sim starts");
+    let mut progress = BufReader::new(search.stderr.take().expect("it is a pipe")).lines();
+    assert!(progress.any(|line| line.is_ok_and(|line| line.contains(" round 1: "))));
+    let output = expect(stop(search, "-INT"), 130, "sim test --resume ");
+    let command = output.lines().find_map(|line| line.strip_prefix("resume:")).expect("a row");
+    let words = Vec::from_iter(command.split_whitespace().skip(1));
+    assert_eq!(words[3..], options);
+    expect(run(directory, &words), 0, "before --resume");
+}
