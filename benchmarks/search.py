@@ -5,10 +5,13 @@
     benchmarks/search.py finding --other OTHER/sim
 
 `essential` and `plan` test the fixed version of an example, and `finding` its buggy version.
-`essential` leaves out the random chains. The builds take turns. The total is exact. The shares of
-the `sim` processes and of the stores are sampled from /proc, and the application has the rest.
+`default` searches the fixed version with the default budget. `replay` finds the bug, and measures
+only its replay against the fixed version. `essential` leaves out the random chains.
+
+The builds take turns. The total is exact. The shares of the `sim` processes and of the stores are
+sampled from /proc, and the application has the rest.
 Needs Linux and scripts/install-test-tools, and for Spring also
-`scripts/test-examples --prepare spring-avro`.
+`scripts/test-examples --prepare spring-avro spring-jpa`.
 
 A build without `--budget full` is interrupted when its progress shows that the last fault has
 begun, so its figures are a little too low.
@@ -56,6 +59,7 @@ SERVICES = {
     "spring": Service(
         "spring-avro", f"{JAVA} -jar target/billing.jar --spring.profiles.active=fixed"
     ),
+    "jpa": Service("spring-jpa", "java -jar target/payments.jar --spring.profiles.active=fixed"),
 }
 
 
@@ -181,11 +185,22 @@ def run(command: list[str], watched_phase: str | None) -> Result:
     return Result(sum(forks.values()), sum(stores.values()), total, wall, outcome)
 
 
-def measure(sim: str, name: str, phase: str, shard: str) -> Result:
+def measure_replay(search: list[str], service: Service) -> Result:
+    with tempfile.TemporaryDirectory() as directory:
+        found = subprocess.run(search, cwd=directory, capture_output=True, check=False)
+        file = Path(directory) / json.loads(found.stdout)["replay"]
+        return run([*search[:-1], "--replay", str(file), "--", service.fixed_command], None)
+
+
+def measure(sim: str, name: str, phase: str, shard: str, jobs: list[str]) -> Result:
     service = SERVICES.get(name, Service(name, ""))
-    command = [sim, "test", "--json", str(ROOT / "examples" / service.example / "test.toml")]
+    command = [sim, "test", "--json", *jobs, str(ROOT / "examples" / service.example / "test.toml")]
     if phase == "finding":
         return run(command, None)
+    if phase == "replay":
+        return measure_replay(command, service)
+    if phase == "default":
+        return run([*command, "--", service.fixed_command], None)
     usage = subprocess.run([sim, "test", "--help"], capture_output=True, text=True, check=True)
     has_budget = "`full`" in usage.stdout
     budget = {"essential": "essential", "plan": "full"}[phase] if has_budget else "10h"
@@ -209,11 +224,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("phase", choices=["essential", "plan", "finding"])
+    parser.add_argument("phase", choices=["essential", "plan", "default", "finding", "replay"])
     parser.add_argument("names", nargs="*", help=f"{', '.join(SERVICES)}, or any buggy example")
     parser.add_argument("--sim", default=str(ROOT / "target/release/sim"), help="this build")
     parser.add_argument("--other", help="the build to compare it with")
     parser.add_argument("--shard", default="1/1", help="the part of the plan")
+    parser.add_argument("--jobs", help="the trials at a time")
     parser.add_argument("--runs", type=int, default=1)
     args = parser.parse_intermixed_args()
     if args.phase != "finding" and not set(args.names) <= set(SERVICES):
@@ -228,11 +244,13 @@ def main() -> None:
     print("| Service | Build | Result | CPU s | seedlog | Stores | Application | Wall s |")
     print("|---|---|---|--:|--:|--:|--:|--:|")
     ratios = {}
+    jobs = ["--jobs", args.jobs] if args.jobs else []
     for name in args.names or SERVICES:
         results = defaultdict(list)
         for _ in range(args.runs):
             for build, sim in builds.items():
-                results[build].append(measure(os.path.abspath(sim), name, args.phase, args.shard))
+                result = measure(os.path.abspath(sim), name, args.phase, args.shard, jobs)
+                results[build].append(result)
         totals = {build: print_row(name, build, results[build]) for build in builds}
         if args.other:
             ratios[name] = totals["this"] / totals["other"]
