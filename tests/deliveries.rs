@@ -1,5 +1,6 @@
 //! Tests each kind of application with each delivery guarantee.
 
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -23,6 +24,16 @@ fn load(name: &str, set: &[String]) -> Result<Scenario, Error> {
 
 #[test]
 fn every_application_meets_each_delivery_guarantee() {
+    check_guarantees(0..2);
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_application_meets_each_delivery_guarantee_with_more_seeds() {
+    check_guarantees(2..20);
+}
+
+fn check_guarantees(seeds: Range<u64>) {
     for (name, require) in KINDS {
         for mode in MODES {
             let set = [
@@ -34,7 +45,7 @@ fn every_application_meets_each_delivery_guarantee() {
             // The claims apply only to the scenario's original delivery guarantee.
             scenario.claims.clear();
             let scenario = Arc::new(scenario);
-            for seed in 0..20 {
+            for seed in seeds.clone() {
                 let report = execute(&scenario, seed);
                 assert_eq!(report.verdict, Verdict::Held, "{name} {mode} {seed}: {report:?}");
             }

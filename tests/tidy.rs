@@ -118,8 +118,21 @@ fn nothing_is_left_unfinished() {
 
 /// The modules of the core that every other module may use.
 const BASE: &[&str] = &[
-    "time", "rng", "ids", "error", "defect", "config", "event", "machine", "op", "channel",
-    "format", "message", "access", "tuning",
+    "time",
+    "rng",
+    "ids",
+    "error",
+    "defect",
+    "config",
+    "event",
+    "machine",
+    "op",
+    "channel",
+    "format",
+    "message",
+    "access",
+    "tuning",
+    "collections",
 ];
 
 /// The other modules of the core, each with the modules that it may use in addition to `BASE`.

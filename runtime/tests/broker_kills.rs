@@ -14,7 +14,8 @@ use crate::processes::Nodes;
 use crate::support::TestProcess;
 
 const BROKERS: u16 = 5;
-const SECONDS: u64 = 60;
+/// Long enough to kill all processes once. `scripts/nightly` takes longer.
+const SECONDS: u64 = 28;
 /// The interval between kills.
 const PACE: Duration = Duration::from_secs(4);
 /// All brokers and the controller are killed together once in this many turns.

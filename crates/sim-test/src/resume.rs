@@ -6,10 +6,10 @@ use std::hash::BuildHasher as _;
 use std::str::FromStr;
 
 use rustc_hash::FxBuildHasher;
+use seedlog_sim_judge::trial::Miss;
 
 use crate::coverage::{Coverage, Entry, Status};
 use crate::plan::{Case, includes};
-use crate::trial::Miss;
 
 /// No plan has more cases.
 const MAX_CASES: usize = 100_000;

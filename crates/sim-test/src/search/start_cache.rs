@@ -14,7 +14,9 @@ pub fn prepare(
     if context.test.options.plain_start {
         return Ok(None);
     }
-    let Some(mut cache) = StartCache::new(context.test, context.workspace) else { return Ok(None) };
+    let Some(mut cache) = StartCache::new(context.test, &context.workspace.directory) else {
+        return Ok(None);
+    };
     if !cache.is_filling {
         return Ok(Some(cache));
     }

@@ -16,7 +16,6 @@ use seedlog_scheduler::controller;
 use tracing::info;
 
 use self::command::{Application, JarArgument};
-use crate::process::Workspace;
 use crate::spec::Test;
 
 /// The name of the copy in the directory of a trial.
@@ -75,10 +74,10 @@ fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
 
 impl StartCache {
     /// Unpacks the jars. Returns `None` if no process would gain anything.
-    pub fn new(test: &Test, workspace: &Workspace) -> Option<StartCache> {
+    pub fn new(test: &Test, workspace: &Path) -> Option<StartCache> {
         static CREATED: AtomicUsize = AtomicUsize::new(0);
         let number = CREATED.fetch_add(1, Ordering::Relaxed);
-        let directory = workspace.directory.join(format!("{COPY}-{number}"));
+        let directory = workspace.join(format!("{COPY}-{number}"));
         let mut entries = BTreeMap::new();
         for process in 0..test.processes.len() {
             let application = Application::of(test, process);
