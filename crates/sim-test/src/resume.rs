@@ -9,6 +9,7 @@ use rustc_hash::FxBuildHasher;
 use seedlog_sim_judge::trial::Miss;
 
 use crate::coverage::{Coverage, Entry, Status};
+use crate::fault::Class;
 use crate::plan::{Case, includes};
 
 /// No plan has more cases.
@@ -59,12 +60,19 @@ impl Resume {
     }
 
     /// Adds what a search has finished. Its first `planned` entries are the remaining cases.
-    pub(crate) fn after(&self, coverage: &Coverage, planned: usize) -> Resume {
+    /// A pass needs a fault of each class that the user has named, so the first of those stays.
+    pub(crate) fn after(&self, coverage: &Coverage, planned: usize, named: &[Class]) -> Resume {
+        let mut unseen = named.to_vec();
         let (entries, derived) = coverage.entries.split_at(planned);
         let open = Vec::from_iter(derived.iter().filter(|it| !it.is_chain && !is_finished(it)));
         let mut next = Resume { searches: self.searches.saturating_add(1), ..self.clone() };
         let positions = (0..).filter(|position| !self.finished.contains(position));
         for (position, entry) in positions.zip(entries) {
+            let class = entry.case.class();
+            if entry.status.is_covered() && unseen.contains(&class) {
+                unseen.retain(|other| *other != class);
+                continue;
+            }
             // Only another run of a case can add the cases that were derived from it.
             let mut followers = open.iter().map(|other| &other.case.faults);
             if is_finished(entry) && !followers.any(|faults| includes(faults, &entry.case.faults)) {
@@ -103,7 +111,11 @@ impl FromStr for Resume {
         let mut finished = BTreeSet::new();
         for range in ranges.split(',') {
             let (first, last) = range.split_once('-').unwrap_or((range, range));
-            finished.extend(position(first)?..=position(last)?);
+            let range = position(first)?..=position(last)?;
+            if range.is_empty() {
+                return Err(InvalidResume);
+            }
+            finished.extend(range);
         }
         Ok(Resume {
             plan: u32::from_str_radix(plan, 16).map_err(|_| InvalidResume)?,
@@ -133,7 +145,7 @@ mod tests {
                 coverage.entries[index].status = Status::Passed;
             }
             coverage.entries[2].status = Status::Stalled(String::new());
-            let text = resume.after(&coverage, planned).to_string();
+            let text = resume.after(&coverage, planned, &[]).to_string();
             assert!(text.ends_with(expected), "{text}");
             resume = text.parse().unwrap();
         }
@@ -141,7 +153,7 @@ mod tests {
 
     #[test]
     fn other_text_is_rejected() {
-        for text in ["", "5f:1", "5f:1:", "x:1:0", "5f:1:0-99999999999"] {
+        for text in ["", "5f:1", "5f:1:", "x:1:0", "5f:1:5-2", "5f:1:0-99999999999"] {
             assert!(text.parse::<Resume>().is_err(), "{text}");
         }
     }

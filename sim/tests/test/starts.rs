@@ -93,16 +93,28 @@ fn a_jar_whose_outputs_depend_on_its_launcher_keeps_the_plain_command_in_its_rep
     assert!(file.contains("plain-start = true"), "{file}");
 }
 
-#[test]
-fn an_interrupted_search_prints_the_command_that_continues_it() {
-    let Some(directory) = &project("resume", "exits") else { return };
-    let options = ["test.toml", "--faults", "errors", "--budget", "essential", "--jobs", "1", "-v"];
+/// Interrupts a search after its first trial, and runs the command that it prints.
+fn resume(directory: &Path, classes: &str) -> (Option<i32>, String) {
+    let options = ["test.toml", "--faults", classes, "--budget", "essential", "--jobs", "1", "-v"];
     let mut search = sim(directory).arg("test").args(options).spawn().expect("sim starts");
     let mut progress = BufReader::new(search.stderr.take().expect("it is a pipe")).lines();
     assert!(progress.any(|line| line.is_ok_and(|line| line.contains(" round 1: "))));
     let output = expect(stop(search, "-INT"), 130, "sim test --resume ");
     let command = output.lines().find_map(|line| line.strip_prefix("resume:")).expect("a row");
-    let words = Vec::from_iter(command.split_whitespace().skip(1));
+    let words = Vec::from_iter(command.split_whitespace().skip(1).map(|it| it.trim_matches('\'')));
     assert_eq!(words[3..], options);
-    expect(run(directory, &words), 0, "before --resume");
+    run(directory, &words)
+}
+
+#[test]
+fn an_interrupted_search_prints_the_command_that_continues_it() {
+    let Some(directory) = &project("resume", "exits") else { return };
+    expect(resume(directory, "errors"), 0, "before --resume");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_class_without_faults_keeps_a_continued_search_from_holding() {
+    let Some(directory) = &project("resume-races", "exits") else { return };
+    expect(resume(directory, "errors,races"), 3, "races");
 }

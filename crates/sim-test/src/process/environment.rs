@@ -71,6 +71,7 @@ pub(super) const REGISTRY_VARIABLES: &[&str] = &[
 const PORT_OVERRIDES: &[&str] = &["SERVER_PORT", "QUARKUS_HTTP_PORT"];
 /// A private network cannot reach these proxies, and they would hide the names of the servers.
 const PROXY_VARIABLES: &[&str] = &["http_proxy", "https_proxy", "all_proxy", "grpc_proxy"];
+const NODE_OPTIONS: &str = "NODE_OPTIONS";
 
 /// The container of one command.
 #[derive(Clone)]
@@ -226,7 +227,6 @@ impl Parameters {
         if let Some(number) = self.instance {
             command.env("SEEDLOG_INSTANCE", number.to_string());
         }
-        command.envs(self.cached_start.iter().flat_map(|start| start.variables(&inherited)));
         let java_options = self.java_options(&inherited)?;
         command.env("JAVA_TOOL_OPTIONS", &java_options);
         for (name, value) in self.variables.iter().filter_map(|it| it.split_once('=')) {
@@ -236,6 +236,12 @@ impl Parameters {
             }
             text.push(self.fill(value));
             command.env(name, text);
+        }
+        if let Some(start) = &self.cached_start {
+            let given = command.get_envs().find(|(name, _)| *name == NODE_OPTIONS);
+            let given = given.and_then(|(_, value)| Some(value?.to_string_lossy().into_owned()));
+            let own = given.or_else(|| inherited.get(NODE_OPTIONS).cloned());
+            command.envs(start.variables(&own.unwrap_or_default()));
         }
         Ok(())
     }

@@ -38,7 +38,7 @@ use crate::history::describe_duration;
 use crate::invariant::Condition;
 use crate::resume::Resume;
 use crate::search::{Finding, Reruns, Results, SearchError, Undecided};
-use crate::secrets::{Redact, Secrets};
+use crate::secrets::{HIDDEN, Redact, Secrets};
 use crate::spec::Test;
 use crate::trial::{End, Finished, Note};
 use crate::undecided::ReasonId;
@@ -309,11 +309,12 @@ impl Outcome {
         if test.names_classes {
             let _ = write!(summary, " ({})", ClassTable::new(test, results).held());
         }
-        let resumed = (results.resumed > 0)
-            .then(|| format!("{} before --resume", counted(number(results.resumed), "fault")));
-        let exceptions = [&test.skip[..], accepted.as_slice(), resumed.as_slice()].concat();
+        let exceptions = [&test.skip[..], accepted.as_slice()].concat();
         if !exceptions.is_empty() {
             let _ = write!(summary, ", except for {}", exceptions.join(", "));
+        }
+        if results.resumed > 0 {
+            let _ = write!(summary, "; {} more had passed before --resume", results.resumed);
         }
         Outcome::plain(test, Conclusion::Held(pass), summary)
     }
@@ -482,8 +483,14 @@ impl Outcome {
         let Some(resume) = &self.resume else { return };
         let command = test.resume_command(resume, arguments);
         self.totals.json.insert("resume".into(), resume.to_string().into());
-        self.rows.insert(self.advice_rows, ("resume", command));
-        self.trial_rows += 1;
+        let has_hidden =
+            command.matches(HIDDEN).count() > arguments.concat().matches(HIDDEN).count();
+        let mut rows = vec![("resume", command)];
+        rows.extend(
+            has_hidden.then(|| ("", format!("first replace each {HIDDEN} with its secret"))),
+        );
+        self.trial_rows += rows.len();
+        self.rows.splice(self.advice_rows..self.advice_rows, rows);
     }
 
     /// Returns the timeline and the application's output, in the order of their times.

@@ -331,7 +331,8 @@ impl Search<'_> {
             }
         }
         results.undecided.extend(dismissed.limits.into_iter().map(|limit| limit.undecided));
-        let next = resume.after(&results.coverage, planned);
+        let named = if test.names_classes() { &test.classes[..] } else { &[] };
+        let next = resume.after(&results.coverage, planned, named);
         results.resume = Some(next).filter(Resume::has_finished_case);
         self.conclude(baseline, reasons, results);
         Ok(())

@@ -158,9 +158,9 @@ impl Results {
     /// Returns the judge's pass, or else keeps its reasons.
     pub fn conclude(&mut self, test: &Settings) -> Option<Pass> {
         self.sample.take_if(|_| self.is_interrupted);
-        // Another shard or an earlier search may have the essential faults of a class.
-        let is_whole = test.shard.count == 1 && self.resumed == 0;
-        let classes = if test.names_classes && is_whole { &test.classes[..] } else { &[] };
+        // Another shard may have the essential faults of a class.
+        let classes =
+            if test.names_classes && test.shard.count == 1 { &test.classes[..] } else { &[] };
         let record = TestRecord {
             baseline: self.baseline.as_ref(),
             coverage: &self.coverage,

@@ -30,7 +30,7 @@ pub use self::passwords::UnreadableFile;
 use self::text::Source;
 
 /// What is shown instead of a secret.
-const HIDDEN: &str = "***";
+pub const HIDDEN: &str = "***";
 /// The start of the names of the variables that stand for secrets in a replay file.
 pub const VARIABLE_PREFIX: &str = "SEEDLOG_SECRET_";
 /// Shorter values are too common to hide in the output of a program.

@@ -12,6 +12,10 @@ use crate::spec::{Deployment, Test};
 /// The first version of Node.js with `NODE_COMPILE_CACHE`.
 const NODE_WITH_CACHE: [u32; 2] = [22, 1];
 const MAX_SCRIPT_BYTES: u64 = 64 << 10;
+/// These only start the command that follows. The last is the entrypoint of Temurin's images.
+const WRAPPERS: [&str; 6] = ["exec", "env", "nice", "tini", "dumb-init", "__cacert_entrypoint.sh"];
+/// Where distributions and the official images keep the standard library of Python.
+const PYTHON_LIBRARIES: [&str; 2] = ["/usr/lib", "/usr/local/lib"];
 /// With an agent, a JVM refuses to write an archive. The others name the user's own.
 const CONFLICTING_OPTIONS: [&str; 7] = [
     "-javaagent",
@@ -48,6 +52,27 @@ fn is_java(word: &str) -> bool {
     word == "java" || word.ends_with("/java")
 }
 
+/// Returns whether some words start a JVM, and nothing before it that could build or change a jar.
+fn starts_java<'a>(words: impl IntoIterator<Item = &'a String>) -> bool {
+    let is_harmless = |word: &str| {
+        let name = word.rsplit('/').next().unwrap_or(word);
+        word.starts_with('-') || word.contains('=') || WRAPPERS.contains(&name)
+    };
+    words.into_iter().find(|word| !is_harmless(word)).is_some_and(|word| is_java(word))
+}
+
+fn starts_shell(words: &[String]) -> bool {
+    let Some((shell, others)) = words.split_last() else { return false };
+    shell.ends_with("sh") && starts_java(others.iter().chain([&"java".into()]))
+}
+
+/// Returns whether a script has an operator or a substitution before `-jar`.
+fn has_earlier_command(script: &str) -> bool {
+    let end = script.rfind("-jar").unwrap_or(script.len());
+    let characters = shell::characters(script[..end].trim_start(), true);
+    characters.iter().any(|it| it.role == Role::Separator && !matches!(it.value, ' ' | '\t'))
+}
+
 /// Where a command names its jar.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JarArgument {
@@ -57,16 +82,17 @@ pub struct JarArgument {
 }
 
 impl JarArgument {
-    /// Returns the only argument of `-jar`, unless a script may have changed its directory.
+    /// Returns the only argument of `-jar`, unless that may be another file when the JVM starts.
     pub fn find(words: &[String]) -> Option<JarArgument> {
         let mut found = Vec::new();
         for (index, word) in words.iter().enumerate().skip(1) {
-            if words[index - 1] == "-jar" && words[..index].iter().any(|word| is_java(word)) {
+            if words[index - 1] == "-jar" && starts_java(&words[..index]) {
                 found.push(Some(JarArgument { index, bytes: 0..word.len(), is_in_script: false }));
             } else if words[index - 1] == "-c" {
                 let parts = split(word);
-                let is_simple = parts.iter().any(|part| is_java(&part.text))
-                    && parts.iter().all(|part| part.text != "cd");
+                let is_simple = starts_java(parts.iter().map(|part| &part.text))
+                    && starts_shell(&words[..index - 1])
+                    && !has_earlier_command(word);
                 for [_, jar] in parts.array_windows().filter(|[option, _]| option.text == "-jar") {
                     let bytes = jar.source.clone().filter(|_| is_simple);
                     found.push(bytes.map(|bytes| JarArgument { index, bytes, is_in_script: true }));
@@ -153,11 +179,22 @@ impl<'a> Application<'a> {
         self.all_words.iter().any(|word| is_java(word)) && !self.all_words.iter().any(conflicts)
     }
 
+    /// Returns whether an image has the bytecode of Python's standard library. A cache would hide it.
+    fn is_precompiled(&self) -> bool {
+        let parents = PYTHON_LIBRARIES.iter().filter_map(|path| self.locate(Path::new(path)));
+        let mut entries = parents.flat_map(|path| path.read_dir().into_iter().flatten().flatten());
+        entries.any(|entry| {
+            entry.file_name().to_string_lossy().starts_with("python3")
+                && entry.path().join("json/__pycache__").is_dir()
+        })
+    }
+
     /// Outside a container, the bytecode that Python writes outlasts a start.
     pub fn loses_bytecode(&self) -> bool {
         let is_python = |word: &String| word.rsplit('/').take(1).any(|it| it.starts_with("python"));
         self.deployment.is_some()
             && (self.all_words.iter().any(is_python) || self.variable("PYTHON_VERSION").is_some())
+            && !self.is_precompiled()
     }
 
     pub fn has_node_cache(&self) -> bool {
@@ -214,8 +251,16 @@ mod tests {
 
     #[test]
     fn a_jar_that_may_be_another_file_is_not_replaced() {
+        assert_eq!(replaced(&["./build-and-run", "java", "-jar", "shop.jar"]), None);
+        assert!(
+            replaced(&["/sbin/tini", "--", "env", "A=1", "java", "-jar", "shop.jar"]).is_some()
+        );
         for script in [
             "cd other && java -jar shop.jar",
+            "mvn package && java -jar shop.jar",
+            "java Build.java; java -jar shop.jar",
+            "A=$(make) java -jar shop.jar",
+            "./build-and-run java -jar shop.jar",
             "java -jar $APP.jar",
             "java -jar migrate.jar && java -jar shop.jar",
             "launcher -jar shop.jar",

@@ -1,8 +1,8 @@
 //! Makes the many starts of an application cheaper, with the means of its runtime.
 //!
 //! A Spring Boot jar is unpacked, and one start without inputs fills a class data archive or a
-//! compile cache. The files belong to one test and do not change afterward, so they are never
-//! stale, and every trial finds the same.
+//! compile cache. The files belong to one test, so they are never stale. Each trial gets a copy, so
+//! it cannot change what another finds.
 
 mod boot_jar;
 mod command;
@@ -160,20 +160,22 @@ impl CachedStart {
         self.entry.has_archive.then(|| format!("{others} -XX:{option}={archive}"))
     }
 
-    pub fn variables(&self, inherited: &BTreeMap<String, String>) -> BTreeMap<&str, String> {
+    /// `node_options` is the user's value of `NODE_OPTIONS`.
+    pub fn variables(&self, node_options: &str) -> BTreeMap<&str, String> {
         let path = |name: &str| self.directory.join(name).display().to_string();
         let mut variables = BTreeMap::new();
         if self.entry.has_python_cache {
             variables.insert("PYTHONPYCACHEPREFIX", path("python"));
-            let is_frozen = if self.is_filling { "" } else { "1" };
-            variables.insert("PYTHONDONTWRITEBYTECODE", is_frozen.into());
+            variables.insert("PYTHONDONTWRITEBYTECODE", String::new());
         }
         if self.entry.has_node_cache {
             variables.insert("NODE_COMPILE_CACHE", path("node"));
         }
         if self.entry.has_node_cache && self.is_filling {
-            let own = inherited.get("NODE_OPTIONS").map_or("", String::as_str);
-            variables.insert("NODE_OPTIONS", format!("--require {:?} {own}", path(EXIT_SCRIPT)));
+            variables.insert(
+                "NODE_OPTIONS",
+                format!("--require {:?} {node_options}", path(EXIT_SCRIPT)),
+            );
         }
         variables
     }
