@@ -189,7 +189,12 @@ def measure_replay(search: list[str], service: Service) -> Result:
     with tempfile.TemporaryDirectory() as directory:
         found = subprocess.run(search, cwd=directory, capture_output=True, check=False)
         file = Path(directory) / json.loads(found.stdout)["replay"]
-        return run([*search[:-1], "--replay", str(file), "--", service.fixed_command], None)
+        # The processes that the search has left to this one must not count.
+        reap_all()
+        # A command after `--` would not run in the directory of the example.
+        line = f"command = {json.dumps(service.fixed_command)}"
+        file.write_text(re.sub(r"(?ms)^command = \[.*?\]$", line, file.read_text(), count=1))
+        return run([*search[:-1], "--replay", str(file)], None)
 
 
 def measure(sim: str, name: str, phase: str, shard: str, jobs: list[str]) -> Result:

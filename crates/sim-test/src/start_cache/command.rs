@@ -179,7 +179,7 @@ impl<'a> Application<'a> {
         self.all_words.iter().any(|word| is_java(word)) && !self.all_words.iter().any(conflicts)
     }
 
-    /// Returns whether an image has the bytecode of Python's standard library. A cache would hide it.
+    /// Returns whether an image has the bytecode of the standard library, which a cache would hide.
     fn is_precompiled(&self) -> bool {
         let parents = PYTHON_LIBRARIES.iter().filter_map(|path| self.locate(Path::new(path)));
         let mut entries = parents.flat_map(|path| path.read_dir().into_iter().flatten().flatten());
