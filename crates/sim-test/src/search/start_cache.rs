@@ -27,7 +27,7 @@ pub fn prepare(
     let activity = "starting the application once, so that later starts are quicker";
     match scheduler::run_one_until(console, activity, &console.is_interrupted, &trial) {
         Ok(Some(run)) if run.end == End::Settled => {
-            cache.freeze();
+            cache.end_filling();
             Ok(Some(cache))
         }
         Err(SearchError::Trial(fatal)) if fatal.is_harmful() => Err(SearchError::Trial(fatal)),

@@ -16,7 +16,7 @@ const MAX_SCRIPT_BYTES: u64 = 64 << 10;
 const WRAPPERS: [&str; 6] = ["exec", "env", "nice", "tini", "dumb-init", "__cacert_entrypoint.sh"];
 /// Where distributions and the official images keep the standard library of Python.
 const PYTHON_LIBRARIES: [&str; 2] = ["/usr/lib", "/usr/local/lib"];
-/// With an agent, a JVM refuses to write an archive. The others name the user's own.
+/// With an agent, a JVM refuses to write an archive. With the others, the user controls sharing.
 const CONFLICTING_OPTIONS: [&str; 7] = [
     "-javaagent",
     "-agentlib",
@@ -52,18 +52,21 @@ fn is_java(word: &str) -> bool {
     word == "java" || word.ends_with("/java")
 }
 
-/// Returns whether some words start a JVM, and nothing before it that could build or change a jar.
-fn starts_java<'a>(words: impl IntoIterator<Item = &'a String>) -> bool {
-    let is_harmless = |word: &str| {
-        let name = word.rsplit('/').next().unwrap_or(word);
-        word.starts_with('-') || word.contains('=') || WRAPPERS.contains(&name)
-    };
-    words.into_iter().find(|word| !is_harmless(word)).is_some_and(|word| is_java(word))
+/// Returns whether a word is a wrapper, one of its options or a variable. Those change no jar.
+fn only_wraps(word: &str) -> bool {
+    let name = word.rsplit('/').next().unwrap_or(word);
+    word.starts_with('-') || word.contains('=') || WRAPPERS.contains(&name)
 }
 
+/// Returns whether the first program that some words start is a JVM.
+fn starts_java<'a>(words: impl IntoIterator<Item = &'a String>) -> bool {
+    words.into_iter().find(|word| !only_wraps(word)).is_some_and(|word| is_java(word))
+}
+
+/// Returns whether the last word is a shell, and the others only wrap it.
 fn starts_shell(words: &[String]) -> bool {
     let Some((shell, others)) = words.split_last() else { return false };
-    shell.ends_with("sh") && starts_java(others.iter().chain([&"java".into()]))
+    shell.ends_with("sh") && others.iter().all(|word| only_wraps(word))
 }
 
 /// Returns whether a script has an operator or a substitution before `-jar`.
@@ -189,7 +192,7 @@ impl<'a> Application<'a> {
         })
     }
 
-    /// Outside a container, the bytecode that Python writes outlasts a start.
+    /// Returns whether Python compiles its modules again at each start of a container.
     pub fn loses_bytecode(&self) -> bool {
         let is_python = |word: &String| word.rsplit('/').take(1).any(|it| it.starts_with("python"));
         self.deployment.is_some()
@@ -206,7 +209,7 @@ impl<'a> Application<'a> {
         };
         let version = match self.deployment {
             Some(_) => self.variable("NODE_VERSION"),
-            // Only the runtime itself is asked, and no file of the application.
+            // A path that ends in `node` may be a script of the application, so it is not run.
             None if program == "node" => version_of_node(),
             None => None,
         };

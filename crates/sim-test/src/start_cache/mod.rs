@@ -102,8 +102,8 @@ impl StartCache {
         (!entries.is_empty()).then_some(StartCache { directory, entries, is_filling })
     }
 
-    /// Ends the start that fills it. A JVM that is too old, or was killed, has written no archive.
-    pub fn freeze(&mut self) {
+    /// Makes later trials use the files. A JVM that is too old, or was killed, has left no archive.
+    pub fn end_filling(&mut self) {
         self.is_filling = false;
         for (process, entry) in &mut self.entries {
             entry.has_archive &= self.directory.join(process.to_string()).join(ARCHIVE).is_file();
@@ -111,7 +111,6 @@ impl StartCache {
         info!(entries = ?self.entries, "the start cache is filled");
     }
 
-    /// Returns whether an application can tell it from its plain command.
     pub fn has_unpacked_jar(&self) -> bool {
         self.entries.values().any(|entry| entry.jar.is_some())
     }
@@ -131,7 +130,7 @@ impl StartCache {
         link_tree(&root.join(COPY), &self.directory)
     }
 
-    /// Is called inside a trial.
+    /// Returns the cache of a process, at the path that the current trial has for it.
     pub fn for_process(&self, process: usize) -> Option<CachedStart> {
         let copy = controller().and_then(|it| it.fixed_path()).map(|root| root.join(COPY));
         Some(CachedStart {
@@ -153,11 +152,14 @@ impl CachedStart {
     /// `quote` prepares a path for `JAVA_TOOL_OPTIONS`.
     pub fn java_options(&self, quote: fn(&Path) -> String) -> Option<String> {
         let archive = quote(&self.directory.join(ARCHIVE));
-        // Before version 13, a JVM does not know the option that writes an archive.
-        let option = if self.is_filling { "ArchiveClassesAtExit" } else { "SharedArchiveFile" };
-        let others = "-XX:+IgnoreUnrecognizedVMOptions -Xlog:cds*=off";
-        let others = if self.is_filling { others } else { "-Xlog:cds*=off" };
-        self.entry.has_archive.then(|| format!("{others} -XX:{option}={archive}"))
+        self.entry.has_archive.then(|| {
+            if !self.is_filling {
+                return format!("-Xlog:cds*=off -XX:SharedArchiveFile={archive}");
+            }
+            // Before version 13, a JVM does not know the option that writes an archive.
+            let options = "-XX:+IgnoreUnrecognizedVMOptions -Xlog:cds*=off";
+            format!("{options} -XX:ArchiveClassesAtExit={archive}")
+        })
     }
 
     /// `node_options` is the user's value of `NODE_OPTIONS`.

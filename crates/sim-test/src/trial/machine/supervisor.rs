@@ -251,7 +251,7 @@ impl<'a> App<'a> {
     }
 
     /// Returns the number of instances that a process usually has.
-    pub fn usual_instances(&self, process: &str) -> usize {
+    fn usual_instances(&self, process: &str) -> usize {
         let found = self.test.processes.iter().find(|other| other.name == process);
         found.and_then(|found| found.instances?.try_into().ok()).unwrap_or(1)
     }
