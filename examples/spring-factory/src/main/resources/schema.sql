@@ -1,0 +1,1 @@
+CREATE TABLE IF NOT EXISTS payments (order_id text PRIMARY KEY, amount bigint NOT NULL);
