@@ -5,7 +5,8 @@ use seedlog_sim_judge::diagnosis::{self, Cause, Definition};
 use seedlog_sim_judge::undecided;
 use serde::Serialize;
 
-use super::{faults, roles};
+use super::excerpts::{BY_CAUSE, Excerpt};
+use super::{faults, glossary, roles};
 use crate::command::simulator::check::rules::RULES;
 use crate::command::simulator::held::INCONCLUSIVE_RUN;
 
@@ -22,6 +23,8 @@ pub enum Kind {
     CheckRule,
     /// How `sim test` gives a role to a topic, a table or a field
     RoleRule,
+    /// The terms of the glossary
+    Term,
 }
 
 impl Kind {
@@ -32,6 +35,7 @@ impl Kind {
             Kind::Fault => "fault",
             Kind::CheckRule => "rule of sim check",
             Kind::RoleRule => "rule that gives a role",
+            Kind::Term => "term",
         }
     }
 
@@ -42,6 +46,7 @@ impl Kind {
             Kind::Fault => "Faults (--kind fault)",
             Kind::CheckRule => "Rules of sim check (--kind check-rule)",
             Kind::RoleRule => "Rules that give roles (--kind role-rule)",
+            Kind::Term => "Terms (--kind term)",
         }
     }
 
@@ -52,6 +57,7 @@ impl Kind {
             Kind::Fault => "docs/reference/sim-test-faults.md",
             Kind::CheckRule => "docs/reference/sim-check-rules.md",
             Kind::RoleRule => "docs/reference/sim-test-rules.md",
+            Kind::Term => "docs/reference/glossary.md",
         }
     }
 }
@@ -65,13 +71,21 @@ pub struct Section {
     pub entries: Vec<Entry>,
 }
 
-/// The texts are Markdown, with links that start in `docs/reference/`. The last two may be empty.
+/// The texts are Markdown, with links that start in `docs/reference/`. All but the summary may
+/// be empty.
+#[derive(Default)]
 pub struct Entry {
     pub id: &'static str,
     /// One sentence.
     pub summary: String,
     pub details: String,
     pub advice: String,
+    pub excerpts: &'static [Excerpt],
+}
+
+/// Returns whether a name is an identifier, apart from its case and from hyphens for spaces.
+pub fn is_name_of(name: &str, id: &str) -> bool {
+    name.replace(' ', "-").eq_ignore_ascii_case(&id.replace(' ', "-"))
 }
 
 pub fn sections() -> Vec<Section> {
@@ -81,6 +95,7 @@ pub fn sections() -> Vec<Section> {
     all.extend(faults::sections());
     all.push(check_rules());
     all.extend(roles::sections());
+    all.extend(glossary::sections());
     all
 }
 
@@ -88,8 +103,8 @@ fn reasons(section: &undecided::Section) -> Section {
     let entries = section.reasons.iter().map(|reason| Entry {
         id: reason.name(),
         summary: reason.summary().into(),
-        details: String::new(),
         advice: reason.advice().into(),
+        ..Entry::default()
     });
     Section {
         kind: Kind::Undecided,
@@ -110,6 +125,7 @@ fn simulated_runs() -> Section {
         advice: "Try another seed, a longer run or more frequent faults. In a sweep, a few such \
             seeds are normal, and `--undecided 5` allows 5% of them."
             .into(),
+        ..Entry::default()
     };
     Section {
         kind: Kind::Undecided,
@@ -144,7 +160,11 @@ fn causes() -> Vec<Section> {
 
 fn cause_of_test(definition: &Definition) -> Entry {
     let Definition { cause, text, fix, seen, .. } = *definition;
-    Entry { details: format!("What the test saw: {seen}"), ..cause_entry(cause, text, fix) }
+    Entry {
+        details: format!("What the test saw: {seen}"),
+        excerpts: BY_CAUSE.get(cause.id()).map_or(&[], Vec::as_slice),
+        ..cause_entry(cause, text, fix)
+    }
 }
 
 fn cause_entry(cause: Cause, text: &str, fix: &str) -> Entry {
@@ -152,8 +172,8 @@ fn cause_entry(cause: Cause, text: &str, fix: &str) -> Entry {
     Entry {
         id: cause.id(),
         summary: summary.map_or_else(|| sentence(text), |summary| summary.text.into()),
-        details: String::new(),
         advice: sentence(fix),
+        ..Entry::default()
     }
 }
 
@@ -194,6 +214,7 @@ fn check_rules() -> Section {
         summary: sentence(rule.summary),
         details: rule.explanation.into(),
         advice: rule.fix.into(),
+        ..Entry::default()
     });
     Section {
         kind: Kind::CheckRule,

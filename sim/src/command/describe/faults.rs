@@ -164,12 +164,14 @@ pub fn sections() -> Vec<Section> {
         summary: "The faults of any class that last for minutes.".into(),
         details: "See [Long faults](sim-test-clock.md#long-faults).".into(),
         advice: "To leave them out, pass `--skip long-faults`.".into(),
+        ..Entry::default()
     });
     groups.push(Entry {
         id: "chains",
         summary: "Random sequences of overlapping faults from the chosen classes.".into(),
         details: "See [Chains](sim-test-faults.md#chains).".into(),
         advice: "To leave them out, pass `--skip chains`.".into(),
+        ..Entry::default()
     });
     let mut all = vec![section("groups", groups)];
     for class in classes {
@@ -204,6 +206,7 @@ fn class_entry(class: Class) -> Entry {
         summary: summary.into(),
         details: details.into(),
         advice: format!("To test only this class, pass `--faults {}`.", class.name()),
+        ..Entry::default()
     }
 }
 
@@ -224,5 +227,6 @@ fn entry(action: Action) -> Entry {
             action.class().name(),
             action.name()
         ),
+        ..Entry::default()
     }
 }

@@ -1,7 +1,9 @@
 //! `sim describe`: explains the identifiers in reports. The reference pages have the same texts.
 
 mod entry;
+mod excerpts;
 mod faults;
+mod glossary;
 #[cfg(test)]
 mod pages;
 mod roles;
@@ -14,7 +16,7 @@ use clap::Args;
 use seedlog::config::closest_name;
 use serde_json::{Value, json};
 
-use self::entry::{Entry, Kind, Section, plain, sections};
+use self::entry::{Entry, Kind, Section, is_name_of, plain, sections};
 use super::print;
 use super::test_help::{WIDTH, wrap};
 
@@ -23,7 +25,7 @@ const MAX_SUGGESTIONS: usize = 8;
 
 #[derive(Args, Debug)]
 pub struct DescribeArgs {
-    /// An identifier from a report, such as `no-output` or `commit-before-ack` [default: list all].
+    /// An identifier or a term, such as `commit-before-ack` or `held` [default: list all].
     #[arg(value_name = "ID")]
     id: Option<String>,
     /// Show only identifiers of this kind.
@@ -54,7 +56,7 @@ pub fn command(args: &DescribeArgs) -> Result<u8, DescribeError> {
 
 /// Returns whether `sim describe` knows an identifier.
 pub fn is_known(id: &str) -> bool {
-    ids(&sections()).any(|known| known == id)
+    ids(&sections()).any(|known| is_name_of(id, known))
 }
 
 fn ids(sections: &[Section]) -> impl Iterator<Item = &'static str> {
@@ -73,7 +75,9 @@ fn text(args: &DescribeArgs) -> Result<String, DescribeError> {
     sections.retain(|section| args.kind.is_none_or(|kind| kind == section.kind));
     if let Some(id) = &args.id {
         check(id, &sections)?;
-        sections.iter_mut().for_each(|section| section.entries.retain(|entry| entry.id == id));
+        for section in &mut sections {
+            section.entries.retain(|entry| is_name_of(id, entry.id));
+        }
     }
     Ok(if args.json {
         format!("{:#}\n", Value::from(map_entries(&sections, to_json)))
@@ -86,7 +90,7 @@ fn text(args: &DescribeArgs) -> Result<String, DescribeError> {
 
 fn check(id: &str, sections: &[Section]) -> Result<(), DescribeError> {
     let mut known = Vec::from_iter(ids(sections));
-    if known.contains(&id) {
+    if known.iter().any(|known| is_name_of(id, known)) {
         return Ok(());
     } else if is_known(id) {
         return Err(DescribeError::OtherKind(id.into()));
@@ -120,6 +124,7 @@ fn to_json(section: &Section, entry: &Entry) -> Value {
         "summary": plain(&entry.summary),
         "details": optional(&entry.details),
         "advice": optional(&entry.advice),
+        "examples": entry.excerpts,
         "page": section.kind.page(),
     })
 }
@@ -134,9 +139,12 @@ fn explain(section: &Section, entry: &Entry) -> String {
         paragraphs.push(format!("What to do: {}", entry.advice));
     }
     paragraphs.push(section.introduction.into());
-    paragraphs.push(format!("Reference: {}", section.kind.page()));
     paragraphs.retain(|paragraph| !paragraph.is_empty());
-    wrap(&plain(&paragraphs.join("\n\n")), WIDTH) + "\n"
+    let mut text = wrap(&plain(&paragraphs.join("\n\n")), WIDTH);
+    for excerpt in entry.excerpts {
+        let _ = write!(text, "\n\n{excerpt}");
+    }
+    format!("{text}\n\nReference: {}\n", section.kind.page())
 }
 
 /// Lists each identifier on one line, so that `grep` finds it with its summary.

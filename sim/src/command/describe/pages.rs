@@ -24,7 +24,7 @@ struct Block {
     text: String,
 }
 
-fn path(file: &str) -> PathBuf {
+pub fn path(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(file)
 }
 
@@ -37,7 +37,7 @@ fn table(section: &Section, has_advice: bool) -> String {
     let columns = if has_advice { 3 } else { 2 };
     let mut text = row(&["Identifier", "Meaning", "What to do"][..columns]);
     text += &format!("{}|\n", "|---".repeat(columns));
-    for Entry { id, summary, details, advice } in &section.entries {
+    for Entry { id, summary, details, advice, .. } in &section.entries {
         text += &row(&[&*format!("`{id}`"), &format!("{summary} {details}"), advice][..columns]);
     }
     text

@@ -73,6 +73,7 @@ fn section(title: &'static str, advice: &str, rules: &[Rule]) -> Section {
         summary: summary(*rule).into(),
         details: rule.reason().into(),
         advice: advice.into(),
+        ..Entry::default()
     });
     Section { kind: Kind::RoleRule, title, introduction: "", entries: entries.collect() }
 }

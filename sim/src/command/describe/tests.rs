@@ -54,6 +54,30 @@ fn an_unknown_identifier_gets_a_suggestion() {
 }
 
 #[test]
+fn a_common_cause_shows_code_that_is_not_wrapped() {
+    let text = describe("lost-update").unwrap();
+    assert!(text.contains("\nWrong (examples/points/buggy.py):\n\n    row = "), "{text}");
+    assert!(text.lines().any(|line| line.len() > WIDTH), "{text}");
+    // A cluster's cause and a rule of `sim check` have the same identifier.
+    assert_eq!(describe("retries-exhausted").unwrap().matches("Wrong (").count(), 1);
+    for cause in excerpts::BY_CAUSE.keys() {
+        let json: Value = describe(&format!("{cause} --json")).unwrap().parse().unwrap();
+        assert_eq!(json[0]["examples"][1]["version"], "corrected", "{cause}");
+    }
+}
+
+#[test]
+fn each_row_of_the_glossary_is_a_term() {
+    let text = describe("held").unwrap();
+    assert!(text.starts_with("held (term)\n\nThe verdict that no tested fault"), "{text}");
+    assert!(describe("replay-file").unwrap().starts_with("replay file (term)\n"));
+    assert!(describe("isr").unwrap().starts_with("ISR (term)\n"));
+    let lines = include_str!("glossary.md").lines();
+    let rows = lines.filter(|line| line.starts_with("| ") && !line.starts_with("| Term |"));
+    assert_eq!(ids(&glossary::sections()).count(), rows.count());
+}
+
+#[test]
 fn a_link_becomes_a_path() {
     assert_eq!(
         plain("In [x], set [`[[a]]`](b.md#c) or [d](../e.md)."),
