@@ -42,7 +42,6 @@ impl fmt::Display for Excerpt {
 }
 
 #[cfg(test)]
-#[expect(clippy::disallowed_methods, reason = "the tests read the examples")]
 mod tests {
     use super::super::pages::path;
     use super::*;
