@@ -139,8 +139,9 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
         row(
             Spring, &[RetriesExhausted],
             "give the DefaultErrorHandler, or with transactions the DefaultAfterRollbackProcessor, \
-             a BackOff without a limit or a DeadLetterPublishingRecoverer; Spring Cloud Stream \
-             also needs that bean in commonErrorHandlerBeanName",
+             a BackOff without a limit or a DeadLetterPublishingRecoverer; a custom container \
+             factory also needs that bean in factory.setCommonErrorHandler(..) or \
+             setAfterRollbackProcessor(..), and Spring Cloud Stream in commonErrorHandlerBeanName",
         ),
         row(
             Spring, &[AbortWithoutRewind],
@@ -150,8 +151,9 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
         row(
             Spring, &[SwallowedError],
             "let the exception leave the listener, and give the DefaultErrorHandler a BackOff \
-             without a limit or a DeadLetterPublishingRecoverer; Spring Cloud Stream also needs \
-             that bean in commonErrorHandlerBeanName",
+             without a limit or a DeadLetterPublishingRecoverer; a custom container factory also \
+             needs that bean in factory.setCommonErrorHandler(..), and Spring Cloud Stream in \
+             commonErrorHandlerBeanName",
         ),
         row(Spring, &[Acks], "set spring.kafka.producer.acks=all"),
         row(

@@ -335,7 +335,8 @@ catalog! {
             "An input that was not accepted may have arrived, so the right totals are unknown.",
             "Use `--check` instead of the claim `changed=0`.";
         Interrupted: "The test was interrupted.",
-            "Run it again.";
+            "Run it again. If the report has a row `resume`, its command \
+             [continues the search](sim-test-starts.md#continue-a-search) with `--resume`.";
     }
 
     "The application did not finish",
