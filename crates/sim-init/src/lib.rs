@@ -1,10 +1,11 @@
 //! Writes the test file of an application: the code behind `sim init`.
 //!
-//! `scan` reads the `repository`, from which `hints` takes the environment and `input` the possible
-//! records. `driver` runs the application isolated, and gives each result to the `planner`. That
-//! completes the `setup`, and searches a valid input for each `feed`, until it can write a `draft`.
+//! `scan` reads the `repository` and the `libraries`, from which `hints` takes the environment and
+//! `input` the possible records. `driver` runs the application isolated, and gives each result to
+//! the `planner`. That completes the `setup`, and searches a valid input for each `feed`, until it
+//! can write a `draft`.
 //! With `compose`, the processes and the servers are known from the start.
-//! Only `scan`, `compose` and `driver` have I/O, apart from the loading of schemas.
+//! Only `scan`, `libraries`, `compose` and `driver` have I/O, apart from the loading of schemas.
 //!
 //! This crate is internal. Use the `sim` command.
 
@@ -15,6 +16,7 @@ mod error;
 mod feed;
 mod hints;
 mod input;
+mod libraries;
 mod log;
 mod options;
 mod planner;

@@ -2,11 +2,12 @@
 
 use std::path::{Component, Path, PathBuf};
 
+use crate::libraries::Libraries;
 use crate::text::{contains_any, is_listed, regex};
 
 pub const CODE: &str = "java kt scala cs go py js mjs cjs ts rs rb php";
 pub const BUILD_FILES: &str = "pom.xml build.gradle build.gradle.kts go.mod package.json \
-                               pyproject.toml requirements.txt Cargo.toml Gemfile";
+                               pyproject.toml requirements.txt Pipfile Cargo.toml Gemfile";
 
 pub struct File {
     /// The path from the current directory.
@@ -91,6 +92,7 @@ pub struct Repository {
     pub home: PathBuf,
     /// The names of that directory, and of the programs in the command.
     pub names: Vec<String>,
+    pub libraries: Libraries,
     pub is_interrupted: Option<fn() -> bool>,
 }
 

@@ -5,6 +5,7 @@ use std::process::Command;
 
 use ignore::WalkBuilder;
 
+use crate::libraries::Libraries;
 use crate::repository::{BUILD_FILES, CODE, File, Repository, distance, normalize, relative};
 use crate::secrets::with_references;
 use crate::text::{distinct, is_listed, letters, regex, shared_words};
@@ -108,12 +109,16 @@ pub fn read(current: &Path, command: &[String], is_interrupted: fn() -> bool) ->
             files.push(file);
         }
     }
-    Repository {
+    let mut repository = Repository {
         files,
         ignored,
         current: current.into(),
         home: relative(&home, current),
         names: distinct(names),
+        libraries: Libraries::default(),
         is_interrupted: Some(is_interrupted),
-    }
+    };
+    repository.libraries =
+        Libraries::built(current, command).unwrap_or_else(|| Libraries::declared(&repository));
+    repository
 }

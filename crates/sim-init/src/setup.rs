@@ -16,6 +16,8 @@ use crate::secrets::REPLACED;
 use crate::syntax::{Settings, unchanged};
 use crate::text::{capture, distinct, has_word, is_listed, letters, regex};
 
+pub const STORES: [&str; 4] = ["postgres", "mysql", "mongodb", "redis"];
+const SQL_STORES: [&str; 2] = ["postgres", "mysql"];
 const CONFIG_STUB: &str = "config-server";
 const EMPTY_CONFIG: &str = r#"{"name":"test","propertySources":[{"name":"test","source":{}}]}"#;
 const MAX_STUBS: usize = 12;
@@ -79,19 +81,19 @@ fn may_be_telemetry(attempt: &ConnectionAttempt) -> bool {
 
 /// Returns the stores whose drivers the application has. Each saves a start.
 fn expected_stores(repository: &Repository, spring: &Spring) -> Vec<&'static str> {
-    let has_postgres = spring.mentions("dbc:postgres")
-        || repository.uses(&["psycopg", "asyncpg", "jackc/pgx", "lib/pq", "\"pg\":"]);
-    let has_mysql = spring.mentions("dbc:mysql")
-        || repository.uses(&["pymysql", "mysql.connector", "go-sql-driver/mysql\"", "mysql2"]);
-    let mongodb = ["starter-data-mongodb", "pymongo", "mongo-driver/mongo", "mongoose"];
-    let redis = ["starter-data-redis", "import redis", "from redis", "go-redis", "ioredis"];
-    let stores = [
-        (has_postgres && !has_mysql).then_some("postgres"),
-        (has_mysql && !has_postgres).then_some("mysql"),
-        repository.uses(&mongodb).then_some("mongodb"),
-        repository.uses(&redis).then_some("redis"),
-    ];
-    stores.into_iter().flatten().collect()
+    let mut stores = STORES.to_vec();
+    stores.retain(|store| {
+        // The test's own URL would replace one of another product, such as H2.
+        if SQL_STORES.contains(store) && spring.mentions("dbc:") {
+            return spring.mentions(&format!("dbc:{store}"));
+        }
+        repository.libraries.has_driver(store)
+    });
+    // Both would get the same variables, so a connection has to decide.
+    if stores.starts_with(&SQL_STORES) {
+        stores.drain(..SQL_STORES.len());
+    }
+    stores
 }
 
 impl<'a> Setup<'a> {
@@ -127,7 +129,7 @@ impl<'a> Setup<'a> {
             setup.expected_stores.push(store);
         }
         for target in context.options.hosts.iter().filter_map(|host| host.rsplit('=').next()) {
-            let stores = ["postgres", "mysql", "mongodb", "redis"].into_iter();
+            let stores = STORES.into_iter();
             stores.filter(|store| *store == target).for_each(|store| setup.add_store(store));
         }
         setup
@@ -241,7 +243,8 @@ impl<'a> Setup<'a> {
             .unwrap_or("python3");
         let has_file = |name: &str| repository.files.iter().any(|file| file.location() == name);
         let generate = "SPRING_JPA_HIBERNATE_DDLAUTO";
-        if repository.uses(&["starter-data-jpa"]) && !self.variables.contains_key(generate) {
+        let has_jpa = repository.libraries.has("spring-data-jpa starter-data-jpa");
+        if has_jpa && !self.variables.contains_key(generate) {
             self.variables.insert(generate.into(), "update".into());
             self.changes.push("tables from Hibernate".into());
         } else if self.migration.is_none()
@@ -347,7 +350,7 @@ impl<'a> Setup<'a> {
 
     /// Returns the key of the SQL database.
     pub fn database(&self) -> Option<&'static str> {
-        ["postgres", "mysql"].into_iter().find(|key| self.stores.contains_key(key))
+        SQL_STORES.into_iter().find(|key| self.stores.contains_key(key))
     }
 
     /// Returns the files in which a SCRAM server finds the application's password.

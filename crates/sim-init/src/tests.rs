@@ -10,6 +10,7 @@ use crate::hints::environment::documented;
 use crate::hints::migrations::{Dialect, choices};
 use crate::hints::spring::Spring;
 use crate::input::{Candidate, Catalog, repair};
+use crate::libraries::Libraries;
 use crate::log::Log;
 use crate::options::Options;
 use crate::planner::Planner;
@@ -23,7 +24,9 @@ pub fn repository(text: &str) -> Repository {
     let text = format!("\n{text}");
     let parts = text.split("\n== ").skip(1).filter_map(|part| part.split_once('\n'));
     let files = parts.map(|(path, text)| File::new(path.into(), text, 0)).collect();
-    Repository { files, current: "/shop".into(), ..Repository::default() }
+    let mut repository = Repository { files, current: "/shop".into(), ..Repository::default() };
+    repository.libraries = Libraries::declared(&repository);
+    repository
 }
 
 fn candidates(text: &str) -> Vec<Candidate> {
@@ -282,7 +285,7 @@ fn one_run_chooses_among_several_inputs() {
 /// Returns the file for an application whose runs all have these flows.
 fn file_after(flows: Vec<Flow>) -> String {
     let options = &Options { command: vec!["app".into()], ..Options::default() };
-    let repository = &repository("== app.py\nimport psycopg, pymongo");
+    let repository = &repository("== requirements.txt\npsycopg\npymongo");
     let spring = &Spring::default();
     let inherited = &BTreeSet::new();
     let mut planner =

@@ -123,7 +123,7 @@ fn migrates_itself(repository: &Repository, spring: &Spring) -> bool {
         "CREATE TABLE IF NOT EXISTS",
     ];
     let has_tool = ["flyway", "liquibase"].into_iter().any(|tool| {
-        repository.uses(&[tool])
+        repository.libraries.has(tool)
             && spring.get(&format!("{tool}.enabled")).as_deref() != Some("false")
     });
     has_tool

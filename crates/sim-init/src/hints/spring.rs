@@ -72,7 +72,8 @@ impl Spring {
     }
 
     fn has_config_server(&self, repository: &Repository) -> bool {
-        self.mentions("configserver:") || repository.uses(&["spring-cloud-starter-config"])
+        self.mentions("configserver:")
+            || repository.libraries.has("spring-cloud-starter-config spring-cloud-config-client")
     }
 
     /// Returns whether the application cannot start without a response from its config server.
@@ -122,13 +123,14 @@ impl Spring {
         if self.has_config_server(repository) && !self.requires_config_server() {
             disabled.push("SPRING_CLOUD_CONFIG");
         }
-        if repository.uses(&["eureka-client"]) && !repository.uses(&["discovery.EurekaClient"]) {
+        let libraries = &repository.libraries;
+        if libraries.has("eureka-client") && !repository.uses(&["discovery.EurekaClient"]) {
             disabled.push("EUREKA_CLIENT");
         }
-        if repository.uses(&["starter-consul"]) {
+        if libraries.has("starter-consul spring-cloud-consul") {
             disabled.push("SPRING_CLOUD_CONSUL");
         }
-        if repository.uses(&["spring-boot-docker-compose"]) {
+        if libraries.has("spring-boot-docker-compose") {
             disabled.push("SPRING_DOCKER_COMPOSE");
         }
         for feature in disabled {
