@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use seedlog_sim_test::{ConnectionAttempt, ConnectionOutcome, FirstRun, ServerKind};
+use seedlog_sim_test::{ConnectionAttempt, ConnectionOutcome, Discovery, FirstRun, ServerKind};
 
 use crate::compose::{Project, Values};
 use crate::draft::{Draft, ENV, HOSTS, Table};
@@ -14,7 +14,7 @@ use crate::options::Options;
 use crate::repository::Repository;
 use crate::secrets::REPLACED;
 use crate::syntax::{Settings, unchanged};
-use crate::text::{capture, distinct, has_word, is_listed, letters, regex};
+use crate::text::{capture, contains_any, distinct, has_word, is_listed, letters, regex};
 
 pub const STORES: [&str; 4] = ["postgres", "mysql", "mongodb", "redis"];
 const SQL_STORES: [&str; 2] = ["postgres", "mysql"];
@@ -48,6 +48,13 @@ impl Response {
     }
 }
 
+/// A variable that fills an empty setting with the URL of a store.
+struct StoreUrl {
+    variable: String,
+    store: &'static str,
+    template: String,
+}
+
 pub struct Setup<'a> {
     context: Context<'a>,
     documented: Settings,
@@ -58,6 +65,7 @@ pub struct Setup<'a> {
     stores: BTreeMap<&'static str, VecDeque<Option<Script>>>,
     /// The stores that were added before any connection to them.
     expected_stores: Vec<&'static str>,
+    store_urls: Vec<StoreUrl>,
     /// The name of the stub at each address.
     stubs: Settings,
     pub responses: Vec<Response>,
@@ -77,6 +85,10 @@ fn may_be_telemetry(attempt: &ConnectionAttempt) -> bool {
         &format!("{} {path}", attempt.to.host),
         "traces spans telemetry logstash fluentd otel otlp",
     )
+}
+
+fn has_connected(run: &FirstRun, store: &str) -> bool {
+    run.dependencies.iter().any(|name| letters(name).starts_with(store))
 }
 
 /// Returns the stores whose drivers the application has. Each saves a start.
@@ -106,6 +118,7 @@ impl<'a> Setup<'a> {
             variables: spring.standalone_variables(repository),
             stores: BTreeMap::new(),
             expected_stores: Vec::new(),
+            store_urls: Vec::new(),
             stubs: Settings::new(),
             responses: Vec::new(),
             rejected_response: None,
@@ -142,6 +155,7 @@ impl<'a> Setup<'a> {
             || options.env.iter().any(|given| given.split('=').next() == Some(name))
             || inherited.contains(name)
             || self.variables.contains_key(name)
+            || self.store_urls.iter().any(|url| url.variable == name)
     }
 
     /// Returns the variables that the repository mentions, and that nothing sets.
@@ -189,7 +203,7 @@ impl<'a> Setup<'a> {
 
     fn add_store(&mut self, key: &'static str) {
         let Context { options, repository, spring, .. } = self.context;
-        if self.stores.contains_key(key) || options.keys().contains_key(key) {
+        if self.has_store(key) {
             return;
         }
         let contents = match key {
@@ -215,6 +229,44 @@ impl<'a> Setup<'a> {
                 .entry("DATABASE_URL".into())
                 .or_insert(format!("{scheme}://test@{key}/test"));
         }
+    }
+
+    /// Returns the store that the name of a URL refers to, if the test has it.
+    fn store_url(&self, variable: String) -> Option<StoreUrl> {
+        let name = letters(&variable);
+        let store = if name.contains("mongo") {
+            "mongodb"
+        } else if name.contains("redis") {
+            "redis"
+        } else {
+            self.database().filter(|_| contains_any(&name, "jdbc r2dbc datasource"))?
+        };
+        let template = if !SQL_STORES.contains(&store) {
+            format!("{{{store}}}")
+        } else if name.contains("r2dbc") {
+            format!("r2dbc:{{{store}}}")
+        } else {
+            format!("{{{store}-jdbc}}")
+        };
+        self.has_store(store).then_some(StoreUrl { variable, store, template })
+    }
+
+    /// Fills the empty URLs of the stores that a failed start has not connected to.
+    fn add_store_urls(&mut self, found: &Discovery) {
+        for variable in self.context.spring.empty_urls() {
+            if !self.is_set(&variable)
+                && !found.preset_variables.contains(&variable.as_str())
+                && let Some(url) = self.store_url(variable)
+                && !has_connected(&found.run, url.store)
+            {
+                self.changes.push(url.variable.clone());
+                self.store_urls.push(url);
+            }
+        }
+    }
+
+    fn has_store(&self, key: &str) -> bool {
+        self.stores.contains_key(key) || self.context.options.keys().contains_key(key)
     }
 
     /// Gives a database its next possible content, and returns whether there is one.
@@ -295,7 +347,8 @@ impl<'a> Setup<'a> {
     }
 
     /// Adds what a run has lacked.
-    pub fn update(&mut self, run: &FirstRun, log: &Log) {
+    pub fn update(&mut self, found: &Discovery, log: &Log) {
+        let run = &found.run;
         run.attempts.iter().for_each(|attempt| self.add_server(attempt));
         for service in log.unknown_services() {
             self.balanced_services.insert(service.into());
@@ -306,6 +359,9 @@ impl<'a> Setup<'a> {
         }
         let has_started =
             !run.flows.is_empty() || (run.exit.is_none() && !run.listeners.is_empty());
+        if !has_started {
+            self.add_store_urls(found);
+        }
         if log.lacks_table() && !self.replace_content() {
             self.add_migration();
         } else if !has_started && self.changes.is_empty() && log.has_table_conflict() {
@@ -331,7 +387,7 @@ impl<'a> Setup<'a> {
     pub fn prune(&mut self, run: &FirstRun) {
         let Context { options, project, .. } = self.context;
         self.stores.retain(|key, _| {
-            run.dependencies.iter().any(|name| letters(name).starts_with(key))
+            has_connected(run, key)
                 || options.hosts.iter().any(|host| host.rsplit('=').next() == Some(key))
                 || project.is_some_and(|project| project.stores().contains(key))
         });
@@ -350,7 +406,7 @@ impl<'a> Setup<'a> {
 
     /// Returns the key of the SQL database.
     pub fn database(&self) -> Option<&'static str> {
-        SQL_STORES.into_iter().find(|key| self.stores.contains_key(key))
+        SQL_STORES.into_iter().find(|key| self.has_store(key))
     }
 
     /// Returns the files in which a SCRAM server finds the application's password.
@@ -405,6 +461,10 @@ impl<'a> Setup<'a> {
             if original.is_some_and(|original| original != value) {
                 line.comment(REPLACED);
             }
+        }
+        for url in self.store_urls.iter().filter(|url| self.has_store(url.store)) {
+            let line = draft.table(ENV).set(&url.variable, url.template.as_str());
+            line.comment("This setting is empty in the application's configuration.");
         }
         if !self.balanced_services.is_empty() {
             let instances = self.balanced_services.iter().map(|name| {

@@ -313,3 +313,29 @@ fn the_file_leaves_open_what_no_run_has_shown() {
     assert!(file_after(vec![flow("orders", [])]).contains("\nvalue = 'EDIT_ME {"));
     assert!(!file_after(Vec::new()).contains("EDIT_ME"));
 }
+
+#[test]
+fn an_empty_url_is_filled_after_a_start_without_a_connection() {
+    let options = &Options::default();
+    let repository = &repository(
+        "== pom.xml\npostgresql\n== application.properties\nspring.datasource.logs.jdbc-url=\n\
+         spring.datasource.url=${URL:}\napi.url=\nredis.url=\n",
+    );
+    let spring = &Spring::read(repository, "");
+    let inherited = &BTreeSet::new();
+    let context = Context { options, repository, spring, inherited, project: None };
+    let mut found = Discovery::default();
+    found.preset_variables.push("SPRING_DATASOURCE_URL");
+    let mut planner = Planner::new(context);
+    planner.begin_run();
+    assert!(planner.observe(found.clone()));
+    assert_eq!(planner.begin_run(), "run 2, with SPRING_DATASOURCE_LOGS_JDBCURL");
+    let text = planner.next_draft(&str::to_owned).text(&str::to_owned);
+    assert!(text.ends_with("_JDBCURL = \"{postgres-jdbc}\"\n"), "{text}");
+    assert!(!planner.observe(found.clone()));
+
+    found.run.dependencies.insert("PostgreSQL".into());
+    let mut planner = Planner::new(context);
+    planner.begin_run();
+    assert!(!planner.observe(found));
+}

@@ -10,6 +10,8 @@ const EXTENSIONS: &str = "yml yaml properties";
 pub struct Spring {
     /// The values by the letters of their keys.
     settings: Settings,
+    /// The keys as they are written, by their letters.
+    keys: Settings,
     /// The files that a config server would send. A later one overrides an earlier one.
     served_files: Vec<String>,
 }
@@ -47,6 +49,7 @@ impl Spring {
             if condition.or(document.get("spring.profiles")).is_none_or(|name| name == profile) {
                 for (key, value) in document {
                     self.settings.insert(letters(&key), value);
+                    self.keys.insert(letters(&key), key);
                 }
             }
         }
@@ -104,6 +107,15 @@ impl Spring {
 
     pub fn mentions(&self, text: &str) -> bool {
         self.settings.values().any(|value| value.contains(text))
+    }
+
+    /// Returns the variables that would override the empty settings whose keys end in a URL.
+    pub fn empty_urls(&self) -> Vec<String> {
+        let urls = self.settings.iter().filter(|(key, value)| {
+            (key.ends_with("url") || key.ends_with("uri")) && self.expand(value).is_empty()
+        });
+        let keys = urls.map(|(key, _)| &self.keys[key]);
+        keys.map(|key| key.replace('-', "").replace('.', "_").to_uppercase()).collect()
     }
 
     /// Returns the variables that the configuration refers to without a default.

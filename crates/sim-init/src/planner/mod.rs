@@ -115,7 +115,7 @@ impl<'a> Planner<'a> {
     pub fn observe(&mut self, found: Discovery) -> bool {
         let run = &found.run;
         let log = Log::whole(run);
-        self.setup.update(run, &log);
+        self.setup.update(&found, &log);
         self.declared.extend(found.topics.declared.iter().cloned());
         let is_discovery = self.feeds.is_empty();
         if is_discovery {
