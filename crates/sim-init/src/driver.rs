@@ -1,6 +1,8 @@
 //! Runs the application with each draft, and saves the last one.
 #![expect(clippy::disallowed_methods, reason = "it reads the environment of a real process")]
+#![expect(clippy::disallowed_types, reason = "the secrets grow while the output is hidden")]
 
+use std::cell::RefCell;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -15,10 +17,12 @@ use crate::compose::{Model, Project};
 use crate::draft::{Draft, marked_line};
 use crate::error::Error;
 use crate::hints::spring::Spring;
+use crate::interview::Interview;
 use crate::options::Options;
 use crate::planner::Planner;
 use crate::progress::with_progress;
 use crate::setup::Context;
+use crate::terminal::Terminal;
 use crate::text::inert;
 use crate::{scan, secrets};
 
@@ -117,8 +121,9 @@ fn describe(run: &FirstRun) -> String {
 fn explore(
     planner: &mut Planner<'_>,
     current: &Path,
-    console: &Console<'_>,
+    interview: &mut Interview<'_>,
 ) -> Result<usize, Error> {
+    let console = interview.console;
     let mut starts = 0;
     loop {
         let scratch = Scratch::new()?;
@@ -144,6 +149,8 @@ fn explore(
                 planner.recover(error).inspect(|_| (console.line)(&line))?
             }
         };
+        drop(scratch);
+        let goes_on = goes_on || interview.ask(planner) || planner.try_next_route();
         if (console.is_interrupted)() {
             return Err(FirstRunError::Interrupted.into());
         } else if !goes_on {
@@ -185,7 +192,8 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
     })?;
     // A default login is often the name of its service.
     project.into_iter().flat_map(Project::service_names).for_each(|name| secrets.allow(name));
-    let hide = |text: &str| inert(&secrets.hide(&given.redact(text)));
+    let secrets = RefCell::new(secrets);
+    let hide = |text: &str| inert(&secrets.borrow().hide(&given.redact(text)));
     let console = Console {
         progress: &|text| (console.progress)(&hide(text)),
         line: &|text| (console.line)(&hide(text)),
@@ -195,7 +203,12 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
     let context = Context { options, repository, spring, inherited, project };
     let activity = format!("looking for inputs and settings in {} files", repository.files.len());
     let mut planner = with_progress(&console, &activity, || Planner::new(context))?;
-    let starts = explore(&mut planner, &current, &console)?;
+    let mut interview = Interview {
+        terminal: Terminal::new(options.is_interactive, is_interrupted),
+        console: &console,
+        add_secret: &|value| secrets::add_typed(&mut secrets.borrow_mut(), value),
+    };
+    let starts = explore(&mut planner, &current, &mut interview)?;
     let Spec { command, env, input_http, value, key, header, reset, .. } =
         given.spec_without_secrets();
     let command = if project.is_some() { Vec::new() } else { command };

@@ -4,12 +4,15 @@ use std::collections::VecDeque;
 
 use seedlog_sim_test::Flow;
 
-use crate::input::{Candidate, repair};
+use crate::input::{Candidate, Encoding, repair};
 use crate::log::Log;
-use crate::text::regex;
+use crate::text::{distinct, regex};
 
 /// The number of inputs in a run.
 pub const COUNT: usize = 20;
+/// The origins of the candidates that are not guessed.
+pub const OPTION: &str = "--value";
+pub const TYPED: &str = "your record";
 const MAX_REPAIRS: usize = 8;
 
 #[derive(Clone, Debug)]
@@ -45,6 +48,9 @@ pub struct Feed {
     /// The runs that gave no hint of a valid input.
     pub failures: usize,
     pub is_settled: bool,
+    /// The encodings of its first candidates.
+    pub guessed_encodings: Vec<Encoding>,
+    candidates: Vec<Candidate>,
     waiting: VecDeque<Proposal>,
     repairs: usize,
     /// Whether the current proposal corrects the best one.
@@ -83,10 +89,38 @@ impl Feed {
             best: None,
             failures: 0,
             is_settled: false,
+            guessed_encodings: distinct(candidates.iter().map(|first| first.encoding.clone())),
+            candidates: candidates.to_vec(),
             waiting,
             repairs: 0,
             is_repaired: false,
         }
+    }
+
+    /// Starts the search again with other candidates.
+    pub fn replace_candidates(&mut self, candidates: &[Candidate]) {
+        let guessed_encodings = std::mem::take(&mut self.guessed_encodings);
+        *self = Feed { guessed_encodings, ..Feed::new(&self.origin, candidates) };
+    }
+
+    pub fn restart(&mut self) {
+        self.replace_candidates(&self.candidates.clone());
+    }
+
+    /// Returns whether an input was sent, or the user's record could not be.
+    pub fn was_tried(&self) -> bool {
+        self.best.is_some() || self.candidates.iter().any(|candidate| candidate.origin == TYPED)
+    }
+
+    /// Returns the best input, unless it is a guess that has had no output.
+    pub fn kept(&self) -> Option<&Proposal> {
+        self.likeliest().filter(|proposal| {
+            self.outputs() > Outputs::None || [OPTION, TYPED].contains(&&*proposal.candidate.origin)
+        })
+    }
+
+    pub fn likeliest(&self) -> Option<&Proposal> {
+        self.best.as_ref().map(|best| &best.proposal).or(self.current.first())
     }
 
     pub fn is_http(&self) -> bool {
@@ -188,7 +222,7 @@ impl Feed {
                 && sent.candidate.encoding.key.is_none()
             {
                 let mut keyed = sent.clone();
-                keyed.candidate.encoding.key = Some("{token}");
+                keyed.candidate.encoding.key = Some("{token}".into());
                 self.waiting.push_front(keyed);
             }
         }

@@ -3,9 +3,9 @@
 //! `scan` reads the `repository` and the `libraries`, from which `hints` takes the environment and
 //! `input` the possible records. `driver` runs the application isolated, and gives each result to
 //! the `planner`. That completes the `setup`, and searches a valid input for each `feed`, until it
-//! can write a `draft`.
+//! can write a `draft`. If it is stuck, the `interview` asks the user at the `terminal`.
 //! With `compose`, the processes and the servers are known from the start.
-//! Only `scan`, `libraries`, `compose` and `driver` have I/O, apart from the loading of schemas.
+//! The `planner`, `hints` and `input` have no I/O, apart from the loading of schemas.
 //!
 //! This crate is internal. Use the `sim` command.
 
@@ -16,6 +16,7 @@ mod error;
 mod feed;
 mod hints;
 mod input;
+mod interview;
 mod libraries;
 mod log;
 mod options;
@@ -26,6 +27,7 @@ mod scan;
 mod secrets;
 mod setup;
 mod syntax;
+mod terminal;
 #[cfg(test)]
 mod tests;
 mod text;

@@ -86,6 +86,10 @@ pub struct Options {
     /// The application's clock.
     #[arg(long)]
     pub clock: Option<ClockKind>,
+    /// Whether it may ask questions if it runs on a terminal.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub is_interactive: bool,
     #[command(flatten)]
     #[serde(flatten)]
     pub container: ContainerOptions,

@@ -1,6 +1,6 @@
 //! Keeps the secrets of a repository out of the test file.
 
-use seedlog_dotenv::{Dialect, Expander, Lookup, entries};
+use seedlog_dotenv::{Dialect, Expander, Lookup, entries, quoted};
 use seedlog_sim_test::SecretDetector;
 
 use crate::repository::Repository;
@@ -46,6 +46,15 @@ pub fn public_value(name: &str, value: &str) -> String {
     } else {
         LOGIN.into()
     }
+}
+
+pub fn is_secret(name: &str, value: &str) -> bool {
+    public_value(name, value) != value
+}
+
+/// Hides a value that the user has typed, and the passwords inside it.
+pub fn add_typed(secrets: &mut SecretDetector, value: &str) {
+    secrets.add_file(&format!("PASSWORD={}", quoted(value).unwrap_or_else(|| value.into())));
 }
 
 /// Finds the secrets in the files of a repository, which the application may print.

@@ -12,7 +12,7 @@ use crate::hints::spring::Spring;
 use crate::log::Log;
 use crate::options::Options;
 use crate::repository::Repository;
-use crate::secrets::REPLACED;
+use crate::secrets::{REPLACED, is_secret};
 use crate::syntax::{Settings, unchanged};
 use crate::text::{capture, contains_any, distinct, has_word, is_listed, letters, regex};
 
@@ -61,6 +61,8 @@ pub struct Setup<'a> {
     /// The same variables as the repository has them, with their secrets.
     originals: Settings,
     variables: Settings,
+    /// The variables that the user has typed.
+    typed: Settings,
     /// The possible contents of each store by its key. The first is in use.
     stores: BTreeMap<&'static str, VecDeque<Option<Script>>>,
     /// The stores that were added before any connection to them.
@@ -116,6 +118,7 @@ impl<'a> Setup<'a> {
             documented: environment::documented(repository),
             originals: environment::declared(repository, unchanged),
             variables: spring.standalone_variables(repository),
+            typed: Settings::new(),
             stores: BTreeMap::new(),
             expected_stores: Vec::new(),
             store_urls: Vec::new(),
@@ -155,6 +158,7 @@ impl<'a> Setup<'a> {
             || options.env.iter().any(|given| given.split('=').next() == Some(name))
             || inherited.contains(name)
             || self.variables.contains_key(name)
+            || self.typed.contains_key(name)
             || self.store_urls.iter().any(|url| url.variable == name)
     }
 
@@ -173,6 +177,33 @@ impl<'a> Setup<'a> {
         let mut names = log.missing_variables().into_iter().filter(|name| !self.is_set(name));
         let files = &self.context.repository.files;
         names.find(|name| log.0.contains(name) && files.iter().any(|file| file.text.contains(name)))
+    }
+
+    pub fn set_variable(&mut self, name: &str, value: String) {
+        self.changes.push(name.into());
+        self.typed.insert(name.into(), value);
+    }
+
+    /// Replaces each secret that the user has typed with a reference to its variable.
+    pub fn forget_secrets(&mut self) {
+        for (name, value) in self.typed.iter_mut().filter(|(name, value)| is_secret(name, value)) {
+            *value = reference(name);
+        }
+    }
+
+    pub fn set_tables(&mut self, store: &'static str, path: String) {
+        let script = Script { origin: path, text: String::new(), is_verbatim: true };
+        self.changes.push(describe_store(store, Some(&script)));
+        self.stores.entry(store).or_insert_with(|| [None].into()).push_front(Some(script));
+    }
+
+    pub fn set_response(&mut self, request: &str, body: String) {
+        if let Some(known) = self.responses.iter_mut().find(|known| known.request == request) {
+            known.bodies = vec![body];
+            known.attempt = 0;
+        }
+        self.rejected_response = None;
+        self.changes.push(format!("your response to {request}"));
     }
 
     /// Takes back the names that were guessed from an error, if that error has remained.
@@ -474,6 +505,12 @@ impl<'a> Setup<'a> {
             let json = format!("{{{}}}", instances.collect::<Vec<_>>().join(","));
             draft.table(ENV).set("SPRING_APPLICATION_JSON", json);
         }
+        for (name, value) in &self.typed {
+            let line = draft.table(ENV).set(name, value.as_str());
+            if *value == reference(name) {
+                line.comment("Your answer is a secret, and is not saved. Set this variable first.");
+            }
+        }
         for (address, name) in &self.stubs {
             draft.table(HOSTS).set(address, name.as_str());
         }
@@ -489,6 +526,10 @@ impl<'a> Setup<'a> {
             draft.tables.push(table);
         }
     }
+}
+
+fn reference(variable: &str) -> String {
+    format!("{{env:{variable}}}")
 }
 
 fn describe_store(key: &str, script: Option<&Script>) -> String {

@@ -76,7 +76,7 @@ fn a_spring_listener_gives_the_value_the_header_and_the_key() {
     let value = r#"{"id":"{uuid}","customer_id":1,"state":"NEW","lines":[{"count":1,"tags":{}}]}"#;
     assert_eq!(best.values()[0], value);
     assert_eq!(best.encoding.headers, ["__TypeId__=sale"]);
-    assert_eq!(best.encoding.key, Some("{token:int64}"));
+    assert_eq!(best.encoding.key.as_deref(), Some("{token:int64}"));
 }
 
 #[test]
@@ -310,8 +310,9 @@ fn the_file_leaves_open_what_no_run_has_shown() {
     assert!(working.contains("postgres = true") && !working.contains("mongodb"));
     let partial = file_after(vec![flow("orders", 0..COUNT), flow("refunds", [])]);
     assert!(partial.contains("\n# input = \"orders\""), "{partial}");
-    assert!(file_after(vec![flow("orders", [])]).contains("\nvalue = 'EDIT_ME {"));
-    assert!(!file_after(Vec::new()).contains("EDIT_ME"));
+    for text in [partial, file_after(vec![flow("orders", [])]), file_after(Vec::new())] {
+        assert_eq!(text.matches("\nvalue = \"EDIT_ME\"\n").count(), 1, "{text}");
+    }
 }
 
 #[test]

@@ -24,7 +24,9 @@ pub struct InitArgs {
 /// Writes the file, and returns the exit code of an undecided test if it needs an edit.
 pub fn command(args: &InitArgs) -> Result<u8, CommandError> {
     let path = Path::new(DEFAULT_FILE);
-    let written = match with_console(args.verbose, |console| init(path, &args.options, console)) {
+    let mut options = args.options.clone();
+    options.is_interactive = true;
+    let written = match with_console(args.verbose, |console| init(path, &options, console)) {
         Err(_) if progress::is_interrupted() => {
             warn("sim: interrupted; no file was written");
             return Ok(progress::INTERRUPTED);

@@ -16,6 +16,8 @@ mod determinism;
 mod findings;
 #[cfg(target_os = "linux")]
 mod fixtures;
+#[cfg(target_os = "linux")]
+mod init;
 mod isolation;
 mod kafka;
 #[cfg(target_os = "linux")]

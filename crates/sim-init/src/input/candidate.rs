@@ -8,7 +8,7 @@ const MAX_CHOICES: usize = 6;
 /// What a record needs besides its value. Values with the same one can be sent in one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Encoding {
-    pub key: Option<&'static str>,
+    pub key: Option<String>,
     pub headers: Vec<String>,
     pub schema: Option<String>,
     pub framing: Option<&'static str>,
@@ -41,6 +41,15 @@ impl Candidate {
             templates: Vec::new(),
             score,
         }
+    }
+
+    pub fn of_templates(
+        origin: &str,
+        subject: &str,
+        encoding: Encoding,
+        templates: Vec<String>,
+    ) -> Candidate {
+        Candidate { encoding, templates, ..Candidate::new(origin.into(), subject, Shape::Text, 0) }
     }
 
     /// Returns its templates that have a token, the likeliest first.

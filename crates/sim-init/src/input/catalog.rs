@@ -98,7 +98,7 @@ impl<'a> Catalog<'a> {
         let type_header = typed.map(|best| best.encoding.headers.clone()).unwrap_or_default();
         let key = self.spring.key(self.repository);
         for Candidate { encoding, type_name, .. } in &mut all {
-            encoding.key = key;
+            encoding.key = key.map(str::to_owned);
             if type_name.is_empty() && encoding.schema.is_none() {
                 encoding.headers.clone_from(&type_header);
             }

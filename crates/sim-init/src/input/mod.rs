@@ -4,6 +4,7 @@ mod accesses;
 mod candidate;
 mod catalog;
 mod handlers;
+pub mod record;
 mod repair;
 mod samples;
 mod schemas;

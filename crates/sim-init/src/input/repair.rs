@@ -97,11 +97,11 @@ fn correct_unnamed(shape: &mut Shape, log: &str) {
 pub fn repair(candidate: &Candidate, log: &str) -> Option<Candidate> {
     let mut repaired = candidate.clone();
     match capture(regex!(r"received by (Long|Integer)Deserializer|parsing data into (UUID)"), log) {
-        Some("Long") => repaired.encoding.key = Some("{token:int64}"),
-        Some("Integer") => repaired.encoding.key = Some("{token:int32}"),
-        Some(_) => repaired.encoding.key = Some("{uuid}"),
+        Some("Long") => repaired.encoding.key = Some("{token:int64}".into()),
+        Some("Integer") => repaired.encoding.key = Some("{token:int32}".into()),
+        Some(_) => repaired.encoding.key = Some("{uuid}".into()),
         None if log.contains("'key-") || log.contains("string: \"key-") => {
-            repaired.encoding.key = Some("{token}")
+            repaired.encoding.key = Some("{token}".into())
         }
         None => {}
     }

@@ -68,7 +68,7 @@ pub fn is_selector(name: &str) -> bool {
         || letters(name) == "eventname"
 }
 
-fn is_time(name: &str) -> bool {
+pub fn is_time(name: &str) -> bool {
     ends_with_word(name, "at time timestamp ts date datetime created updated on")
 }
 

@@ -1,12 +1,14 @@
 //! Decides from each run what the next one needs.
 
+mod gaps;
 mod write;
 
 use std::collections::{BTreeSet, VecDeque};
 
 use seedlog_sim_test::{Discovery, Effects, FirstRun, FirstRunError, Question, TopicRole};
 
-use crate::feed::Feed;
+pub use self::gaps::{Gap, TypedInput};
+use crate::feed::{Feed, OPTION};
 use crate::input::{Candidate, Catalog};
 use crate::log::Log;
 use crate::setup::{Context, Response, Setup};
@@ -40,7 +42,12 @@ pub struct Planner<'a> {
     result: Discovery,
     /// What has kept a run after the first from starting.
     last_error: Option<FirstRunError>,
+    /// Whether the last run has listened for requests, and lacked only a valid input.
+    accepts_requests: bool,
+    skipped: Vec<Gap>,
     runs: usize,
+    /// The number of the run after which it gives up.
+    last_run: usize,
 }
 
 impl<'a> Planner<'a> {
@@ -58,7 +65,10 @@ impl<'a> Planner<'a> {
             questions: Vec::new(),
             result: Discovery::default(),
             last_error: None,
+            accepts_requests: false,
+            skipped: Vec::new(),
             runs: 0,
+            last_run: MAX_RUNS,
         };
         planner.unnamed = planner.topic_feed("");
         planner.feeds = options.input.iter().map(|topic| planner.topic_feed(topic)).collect();
@@ -76,7 +86,7 @@ impl<'a> Planner<'a> {
         let options = self.context.options;
         if let Some(value) = &options.value {
             candidates.truncate(1);
-            candidates[0].origin = "--value".into();
+            candidates[0].origin = OPTION.into();
             candidates[0].templates = vec![value.clone()];
         }
         for candidate in &mut candidates {
@@ -132,11 +142,12 @@ impl<'a> Planner<'a> {
         if !is_changed {
             self.update_feeds(run, is_discovery);
         }
-        let goes_on = is_changed || (!is_blocked && self.has_open_feed(run));
+        let goes_on = is_changed || (!is_blocked && self.feeds.iter().any(|feed| !feed.is_settled));
+        self.accepts_requests = !is_blocked && !run.listeners.is_empty();
         if !self.works() || run.inputs.with_output >= self.result.run.inputs.with_output {
             self.result = found;
         }
-        goes_on && self.runs < MAX_RUNS
+        goes_on && self.runs < self.last_run
     }
 
     /// Takes back a hint that has kept a run from starting. Returns whether another run is needed.
@@ -152,13 +163,14 @@ impl<'a> Planner<'a> {
             return Ok(true);
         } else if matches!(error, FirstRunError::Store(_) | FirstRunError::Interrupted) {
             return Err(error);
-        } else if let Some(feed) = encoded.filter(|_| self.runs < MAX_RUNS) {
+        } else if let Some(feed) = encoded.filter(|_| self.runs < self.last_run) {
             feed.advance(false);
             return Ok(true);
         } else if self.result.starts == 0 {
             return Err(error);
         }
         self.last_error = Some(error);
+        self.accepts_requests = false;
         Ok(false)
     }
 
@@ -248,16 +260,20 @@ impl<'a> Planner<'a> {
         self.feeds.sort_by_key(|feed| [(!feed.works()).into(), feed.failures]);
     }
 
-    /// Returns whether an input remains to be tried. Turns to the next route if none has worked.
-    fn has_open_feed(&mut self, run: &FirstRun) -> bool {
-        if self.feeds.iter().any(|feed| !feed.is_settled) {
-            return true;
-        } else if self.works() || run.listeners.is_empty() {
+    fn has_next_route(&self) -> bool {
+        self.accepts_requests
+            && !self.works()
+            && !self.routes.is_empty()
+            && self.runs < self.last_run
+    }
+
+    /// Turns to the next route if no input has worked, and returns whether there is one.
+    pub fn try_next_route(&mut self) -> bool {
+        if !self.has_next_route() {
             return false;
         }
-        let Some(route) = self.routes.pop_front() else { return false };
         self.abandoned.append(&mut self.feeds);
-        self.feeds.push(route);
+        self.feeds.extend(self.routes.pop_front());
         true
     }
 

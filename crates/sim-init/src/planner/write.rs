@@ -4,16 +4,21 @@ use seedlog_sim_test::{ConnectionAttempt, Question};
 
 use super::Planner;
 use crate::draft::{Draft, ENV, HOSTS, Line, Table, key_text};
-use crate::feed::{Attempt, COUNT, Feed, Outputs, Proposal};
+use crate::feed::{Attempt, COUNT, Feed, OPTION, Outputs, Proposal};
 use crate::input::Encoding;
 use crate::log::Log;
 use crate::options::Options;
+
+pub const ROW_STEP: &str = "If the input refers to a row, add that to the file of the database, or \
+    add the process that creates it as a [[test.process]].";
+const INPUT_STEP: &str = "Write a real record, with {token} in a field that reaches the output, \
+    and add the `key`, `header` or `schema` that it needs.";
 
 /// Returns where a new file with some name goes.
 type PathFor<'a> = &'a dyn Fn(&str) -> String;
 
 fn write_encoding(table: &mut Table, encoding: &Encoding) {
-    table.set_list("key", encoding.key.map(str::to_owned).as_slice());
+    table.set_list("key", encoding.key.as_slice());
     table.set_list("header", &encoding.headers);
     table.set_list("schema", encoding.schema.as_slice());
     table.set_list("framing", encoding.framing.map(str::to_owned).as_slice());
@@ -21,8 +26,22 @@ fn write_encoding(table: &mut Table, encoding: &Encoding) {
 
 fn write_value<'a>(table: &'a mut Table, proposal: &Proposal, options: &Options) -> &'a mut Line {
     write_encoding(table, &proposal.candidate.encoding);
-    let line = table.set("value", options.value.as_ref().unwrap_or(&proposal.value).as_str());
+    let given = options.value.as_ref().filter(|_| proposal.candidate.origin == OPTION);
+    let line = table.set("value", given.unwrap_or(&proposal.value).as_str());
     line.comment(format!("From {}.", proposal.candidate.origin))
+}
+
+/// Writes the value of a feed that does not work, and marks it. A guess is left out.
+fn mark_value<'a>(table: &'a mut Table, feed: &Feed, options: &Options) -> &'a mut Line {
+    let line = match feed.kept() {
+        Some(proposal) => write_value(table, proposal, options),
+        None => table.set("value", ""),
+    };
+    match &feed.best {
+        Some(best) => line.mark([input_step(best), seen(best)]),
+        None => line.mark([format!("No input could be tried. {INPUT_STEP}")]),
+    }
+    line
 }
 
 fn table_of<'a>(draft: &'a mut Draft, feed: &Feed, is_alone: bool) -> &'a mut Table {
@@ -74,7 +93,15 @@ fn new_draft(options: &Options) -> Draft {
     draft
 }
 
-fn quote(error: Option<&String>) -> String {
+/// Quotes what the application has printed after an input.
+pub fn seen(attempt: &Attempt) -> String {
+    match &attempt.last_line {
+        Some(line) if attempt.error.is_none() => format!("The application's last line: {line}"),
+        Some(_) | None => quote(attempt.error.as_ref()),
+    }
+}
+
+pub fn quote(error: Option<&String>) -> String {
     error.map_or("The application logged no error.".into(), |error| {
         format!("The application's error: {error}")
     })
@@ -122,6 +149,7 @@ impl Planner<'_> {
     /// Returns the file for the user. `options` are those of the context without their secrets.
     pub fn into_draft(mut self, options: &Options, path_for: PathFor<'_>) -> Draft {
         let mut draft = new_draft(options);
+        self.setup.forget_secrets();
         if self.works() {
             self.setup.prune(&self.result.run);
             self.write_working(&mut draft, options);
@@ -185,16 +213,19 @@ impl Planner<'_> {
         }
         let outputs = if output.is_disabled { &[][..] } else { &topics.outputs };
         draft.test.set_list("ignore-topic", &topics.ignored);
-        for feed in working.iter().chain(&untested) {
+        for feed in &untested {
             let name = feed.name();
-            if !feed.works() {
-                draft
-                    .notes
-                    .push(format!("The topic {name} is not tested: no input there had an output."));
+            draft
+                .notes
+                .push(format!("The topic {name} is not tested: no input there had an output."));
+            if !is_http {
+                let line = mark_value(table_of(draft, feed, false), feed, options);
+                line.comment("To leave this topic out, remove this table, and enable `input`.");
             }
-            let Some(best) = feed.best.as_ref().filter(|_| feed.works() || !is_http) else {
-                continue;
-            };
+        }
+        for feed in &working {
+            let name = feed.name();
+            let Some(best) = &feed.best else { continue };
             let line =
                 write_value(table_of(draft, feed, self.feeds.len() == 1), &best.proposal, options);
             line.comments.extend(best.error.iter().map(|error| quote(Some(error))));
@@ -203,7 +234,7 @@ impl Planner<'_> {
                 draft
                     .notes
                     .push(format!("Only {count} of {COUNT} inputs of {name} had an output."));
-            } else if feed.works() && best.error.is_some() {
+            } else if best.error.is_some() {
                 draft.notes.push(format!(
                     "The inputs of {name} had outputs, but the \
                      application also logged an error; see `value`."
@@ -229,46 +260,44 @@ impl Planner<'_> {
         write_origins(draft, named, options).is_disabled = !is_alone;
         self.declare_topics(draft, named, &options.output);
         let best = feed.best.as_ref();
-        let proposal = best.map(|best| &best.proposal).or(feed.current.first());
-        let value = proposal
-            .map(|proposal| write_value(table_of(draft, feed, is_alone), proposal, options));
+        let table = table_of(draft, feed, is_alone);
+        // An input that has led to a call is valid so far, and the user's own needs no mark yet.
+        let has_call = self.setup.rejected_response.is_some();
+        let is_waiting = best.is_none() || log.lacks_table();
+        match feed.likeliest().filter(|_| has_call).or(feed.kept().filter(|_| is_waiting)) {
+            Some(proposal) => write_value(table, proposal, options),
+            None => mark_value(table, feed, options),
+        };
         let error = quote(best.map_or_else(|| log.error(), |best| best.error.clone()).as_ref());
         if let Some(key) = self.setup.database().filter(|_| log.lacks_table()) {
             let step = "Name a file of SQL that creates the tables. Or write true, and \
                  add setup = \"YOUR MIGRATION COMMAND\".";
             draft.test.set(key, "schema.sql").mark([step.into(), error]);
-        } else if self.setup.rejected_response.is_some() {
+        } else if has_call {
             draft.notes.extend(["No input has had an output yet; see `body`.".into(), error]);
         } else if self.refused().next().is_some() {
             draft.notes.push(format!("No input has had an output yet; see {HOSTS}."));
-        } else if let Some(best) = best
-            && let Some(value) = value
-        {
-            let last = best.last_line.as_ref().filter(|_| best.error.is_none());
-            let seen = last.map_or(error, |line| format!("The application's last line: {line}"));
-            value.mark([input_step(best), seen]);
-        } else if let Some(name) = self.setup.missing_variable(&log) {
+        } else if let Some(name) = self.setup.missing_variable(&log).filter(|_| best.is_none()) {
             draft.table(ENV).set(&name, "").mark(["Set this variable.".into(), error]);
-        } else {
-            draft.notes.push("The application got no inputs. `sim test --try` shows why.".into());
+        } else if best.is_none() {
+            let step = "The application read no input. Add what it lacks, such as a variable.";
+            draft.notes.extend([step.into(), error]);
         }
     }
 }
 
 /// Says what became of the best input, and how to correct it.
 fn input_step(best: &Attempt) -> String {
-    let valid = "Write a valid input, with {token} in a field that reaches the output.";
-    let rows = "If it refers to a row, add that to the file of the database, or add the process \
-                that creates it as a [[test.process]].";
     if best.outputs == Outputs::WithoutTokens {
-        format!("The outputs had no token. {valid} If they are totals, add claim = \"changed=0\".")
+        let totals = "If they are totals, add claim = \"changed=0\".";
+        format!("The outputs had no token. {INPUT_STEP} {totals}")
     } else if best.flow.diverted > 0
         && let Some(topic) = best.flow.written.first()
     {
-        format!("The inputs went to {topic}. {valid} {rows}")
+        format!("The inputs went to {topic}. {INPUT_STEP} {ROW_STEP}")
     } else if best.lacks_row {
-        format!("No input had an output. {valid} {rows}")
+        format!("No input had an output. {INPUT_STEP} {ROW_STEP}")
     } else {
-        format!("No input had an output. {valid}")
+        format!("No input had an output. {INPUT_STEP}")
     }
 }

@@ -1,0 +1,152 @@
+//! Makes templates of a record that the user has typed.
+
+use std::ops::Range;
+
+use seedlog_schemas::IdKind;
+
+use super::shape::{is_selector, is_time};
+use crate::secrets::public_value;
+use crate::text::{distinct, regex};
+
+/// A string or a number in JSON text.
+struct Scalar<'a> {
+    /// The name of the nearest field before it.
+    name: &'a str,
+    /// The text without quotation marks.
+    text: &'a str,
+    bytes: Range<usize>,
+    is_string: bool,
+}
+
+fn scalars(json: &str) -> Vec<Scalar<'_>> {
+    let pattern = regex!(r#""((?:[^"\\]|\\.)*)"(\s*:)?|\{[a-z][\w:]*\}|(-?\d[\d.eE+-]*)"#);
+    let mut name = "";
+    let mut scalars = Vec::new();
+    for found in pattern.captures_iter(json) {
+        let Some(content) = found.get(1).or(found.get(3)) else { continue };
+        if found.get(2).is_some() {
+            name = content.as_str();
+        } else {
+            let is_string = found.get(1).is_some();
+            scalars.push(Scalar {
+                name,
+                text: content.as_str(),
+                bytes: content.range(),
+                is_string,
+            });
+        }
+    }
+    scalars
+}
+
+fn replace(json: &str, new_text: impl Fn(&Scalar<'_>) -> Option<String>) -> String {
+    let mut replaced = json.to_owned();
+    for scalar in scalars(json).into_iter().rev() {
+        if let Some(text) = new_text(&scalar) {
+            replaced.replace_range(scalar.bytes, &text);
+        }
+    }
+    replaced
+}
+
+impl Scalar<'_> {
+    fn is_own_id(&self) -> bool {
+        IdKind::of(self.name).is_some_and(|kind| kind != IdKind::Shared)
+    }
+
+    /// Returns a text of the same form with a token, unless the value looks like a constant.
+    fn with_token(&self) -> Option<String> {
+        let is_constant = regex!(r"^[A-Z_]+$|^\d{4}-\d\d-\d\d|\{now").is_match(self.text);
+        if is_constant || is_selector(self.name) || is_time(self.name) {
+            None
+        } else if !self.is_string {
+            regex!(r"^\d+$").is_match(self.text).then(|| "{token}".into())
+        } else if regex!(r"^\w{8}(-\w{4}){3}-\w{12}$").is_match(self.text) {
+            Some("{uuid}".into())
+        } else if regex!("^[0-9a-f]{24}$").is_match(self.text) {
+            Some("aaaaaaaaaaaaaaa{token}".into())
+        } else {
+            let (start, end) = self.text.split_at(self.text.find('@').unwrap_or(self.text.len()));
+            let start = if start.contains('\\') { "" } else { start };
+            Some(format!("{}{{token}}{end}", start.trim_end_matches(char::is_numeric)))
+        }
+    }
+}
+
+fn has_token(text: &str) -> bool {
+    text.contains("{token") || text.contains("{uuid}")
+}
+
+fn parse(text: &str) -> serde_json::Result<serde_json::Value> {
+    serde_json::from_str(&regex!(r"\{[a-z][\w:]*\}").replace_all(text, "1"))
+}
+
+/// Returns whether a text is the start of a JSON object or array, whose other lines will follow.
+pub fn is_unfinished(text: &str) -> bool {
+    text.starts_with(['{', '[']) && parse(text).is_err_and(|error| error.is_eof())
+}
+
+/// Replaces the passwords and keys in a record.
+pub fn without_secrets(record: &str) -> String {
+    if parse(record).is_err() {
+        return public_value("", record);
+    }
+    replace(record, |scalar| {
+        let public = public_value(scalar.name, scalar.text);
+        let is_changed = public != scalar.text && !has_token(scalar.text);
+        is_changed.then(|| if scalar.is_string { public } else { "1".into() })
+    })
+}
+
+/// Returns the record with a token in its IDs, in a further field, or in one field alone. A record
+/// with a token stays as it is, and one that is not JSON needs one.
+pub fn templates(record: &str) -> Vec<String> {
+    let record = &without_secrets(record);
+    if has_token(record) {
+        return vec![record.clone()];
+    } else if parse(record).is_err() {
+        return Vec::new();
+    }
+    let with_tokens = |is_chosen: &dyn Fn(&Scalar<'_>) -> bool| {
+        replace(record, |scalar| scalar.with_token().filter(|_| is_chosen(scalar)))
+    };
+    let mut fields = scalars(record);
+    fields.sort_by_key(|field| !field.is_string);
+    let mut templates = vec![with_tokens(&|scalar| scalar.is_own_id())];
+    for field in &fields {
+        templates.push(with_tokens(&|scalar| scalar.is_own_id() || scalar.bytes == field.bytes));
+    }
+    templates.extend(fields.iter().map(|field| with_tokens(&|scalar| scalar.bytes == field.bytes)));
+    templates.retain(|template| has_token(template));
+    distinct(templates)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_keeps_its_values_apart_from_the_token() {
+        let record = r#"{"id": 7, "customerId": "c-12", "step": "END", "price": 1.5}"#;
+        let with = |id: &str, customer: &str| record.replace('7', id).replace("12", customer);
+        assert_eq!(
+            templates(record),
+            [with("{token}", "12"), with("{token}", "{token}"), with("7", "{token}")]
+        );
+        assert_eq!(templates("7;{token}"), ["7;{token}"]);
+        assert!(templates("7;a").is_empty() && templates(r#"{"id": 7"#).is_empty());
+    }
+
+    #[test]
+    fn a_record_loses_its_secrets() {
+        let record = r#"{"id":{token},"password":"a\"b","pin":1234,"to":["ftp://me:made-up@h"]}"#;
+        let public = r#"{"id":{token},"password":"test","pin":1,"to":["ftp://me:test@h"]}"#;
+        assert_eq!(templates(record), [public]);
+    }
+
+    #[test]
+    fn only_open_json_continues_on_the_next_line() {
+        assert!(is_unfinished("{") && is_unfinished(r#"{"id": {token},"#));
+        assert!(!is_unfinished("{token}") && !is_unfinished("{a b") && !is_unfinished("\"a"));
+    }
+}
