@@ -40,8 +40,10 @@ impl Log {
     }
 
     pub fn lacks_table(&self) -> bool {
-        regex!(r"(?i)(relation|table|schema) \S+ (does not|doesn't) exist|missing table")
-            .is_match(&self.0)
+        let missing =
+            regex!(r"(?i)(relation|table|schema) \S+ (does not|doesn't) exist|missing table");
+        // PostgreSQL reports this for DROP .. IF EXISTS.
+        self.0.lines().any(|line| missing.is_match(line) && !line.contains("exist, skipping"))
     }
 
     /// Returns whether the application has failed to create tables that were there already.

@@ -319,8 +319,8 @@ fn the_file_leaves_open_what_no_run_has_shown() {
 fn an_empty_url_is_filled_after_a_start_without_a_connection() {
     let options = &Options::default();
     let repository = &repository(
-        "== pom.xml\npostgresql\n== application.properties\nspring.datasource.logs.jdbc-url=\n\
-         spring.datasource.url=${URL:}\napi.url=\nredis.url=\n",
+        "== pom.xml\npostgresql\n== application-dev.yml\nspring.datasource.logs.jdbc-url:\n\
+         == application.properties\nspring.datasource.url=${URL:}\napi.url=\nredis.url=\n",
     );
     let spring = &Spring::read(repository, "");
     let inherited = &BTreeSet::new();
@@ -339,4 +339,12 @@ fn an_empty_url_is_filled_after_a_start_without_a_connection() {
     let mut planner = Planner::new(context);
     planner.begin_run();
     assert!(!planner.observe(found));
+}
+
+#[test]
+fn a_notice_of_a_skipped_drop_is_no_missing_table() {
+    assert!(Log(r#"ERROR: relation "a" does not exist"#.into()).lacks_table());
+    assert!(
+        !Log(r#"constraint "b" of relation "a" does not exist, skipping"#.into()).lacks_table()
+    );
 }

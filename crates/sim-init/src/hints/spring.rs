@@ -10,10 +10,18 @@ const EXTENSIONS: &str = "yml yaml properties";
 pub struct Spring {
     /// The values by the letters of their keys.
     settings: Settings,
-    /// The keys as they are written, by their letters.
+    /// The keys as they are written, by their letters. It also has the empty ones of other profiles.
     keys: Settings,
     /// The files that a config server would send. A later one overrides an earlier one.
     served_files: Vec<String>,
+}
+
+fn documents(file: &File) -> Vec<Settings> {
+    if file.has_extension("properties") {
+        vec![syntax::properties(&file.text)]
+    } else {
+        syntax::documents(&file.text).iter().map(syntax::flatten).collect()
+    }
 }
 
 impl Spring {
@@ -32,6 +40,12 @@ impl Spring {
             let specific = files.iter().filter(|file| file.stem() == stem);
             files.iter().filter(is_main).chain(specific).for_each(|file| spring.add(file, profile));
         }
+        // The build may choose a profile that the sources do not show.
+        for file in files.iter().filter(|file| file.stem().starts_with("application-")) {
+            let settings = documents(file).into_iter().flatten();
+            let empty = settings.filter(|(_, value)| value.is_empty());
+            spring.keys.extend(empty.map(|(key, _)| (letters(&key), key)));
+        }
         if spring.has_config_server(repository) {
             spring.add_served_files(repository, profiles.as_deref().unwrap_or("default"));
         }
@@ -39,12 +53,7 @@ impl Spring {
     }
 
     fn add(&mut self, file: &File, profile: &str) {
-        let documents = if file.has_extension("properties") {
-            vec![syntax::properties(&file.text)]
-        } else {
-            syntax::documents(&file.text).iter().map(syntax::flatten).collect()
-        };
-        for document in documents {
+        for document in documents(file) {
             let condition = document.get("spring.config.activate.on-profile");
             if condition.or(document.get("spring.profiles")).is_none_or(|name| name == profile) {
                 for (key, value) in document {
@@ -111,11 +120,11 @@ impl Spring {
 
     /// Returns the variables that would override the empty settings whose keys end in a URL.
     pub fn empty_urls(&self) -> Vec<String> {
-        let urls = self.settings.iter().filter(|(key, value)| {
-            (key.ends_with("url") || key.ends_with("uri")) && self.expand(value).is_empty()
+        let urls = self.keys.iter().filter(|(name, _)| {
+            (name.ends_with("url") || name.ends_with("uri"))
+                && self.settings.get(*name).is_none_or(|value| self.expand(value).is_empty())
         });
-        let keys = urls.map(|(key, _)| &self.keys[key]);
-        keys.map(|key| key.replace('-', "").replace('.', "_").to_uppercase()).collect()
+        urls.map(|(_, key)| key.replace('-', "").replace('.', "_").to_uppercase()).collect()
     }
 
     /// Returns the variables that the configuration refers to without a default.

@@ -44,7 +44,7 @@ impl Planner<'_> {
         }
         // A route is only a guess if the application also reads topics.
         let has_topics = self.abandoned.iter().any(|feed| !feed.is_http());
-        if gaps.is_empty() && !has_topics {
+        if !has_topics {
             let open = self.feeds.iter().filter(|feed| !feed.works() && feed.was_tried());
             gaps.extend(
                 open.map(|feed| Gap::Input {
