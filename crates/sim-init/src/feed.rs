@@ -109,7 +109,11 @@ impl Feed {
 
     /// Returns whether an input was sent, or the user's record could not be.
     pub fn was_tried(&self) -> bool {
-        self.best.is_some() || self.candidates.iter().any(|candidate| candidate.origin == TYPED)
+        self.best.is_some() || self.is_typed()
+    }
+
+    pub fn is_typed(&self) -> bool {
+        self.candidates.iter().any(|candidate| candidate.origin == TYPED)
     }
 
     /// Returns the best input, unless it is a guess that has had no output.

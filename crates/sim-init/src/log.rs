@@ -57,7 +57,8 @@ impl Log {
     /// Returns whether a row refers to one that the database does not have.
     pub fn lacks_row(&self) -> bool {
         regex!(
-            r"violates foreign key|foreign key constraint fails|No value present|no rows in result"
+            r"violates foreign key|foreign key constraint fails|No value present|no rows in result",
+            r"|[.\s](Entity|Resource)?NotFoundException"
         )
         .is_match(&self.0)
     }

@@ -34,6 +34,8 @@ pub struct Planner<'a> {
     /// What is tried if the feeds have no outputs.
     routes: VecDeque<Feed>,
     abandoned: Vec<Feed>,
+    /// What the topics' inputs have caused, which says more than a route that was guessed later.
+    topic_effects: Option<Effects>,
     /// The topics that must exist.
     declared: BTreeSet<String>,
     /// The doubts of the run that has named the topics.
@@ -61,6 +63,7 @@ impl<'a> Planner<'a> {
             feeds: Vec::new(),
             routes: VecDeque::new(),
             abandoned: Vec::new(),
+            topic_effects: None,
             declared: BTreeSet::new(),
             questions: Vec::new(),
             result: Discovery::default(),
@@ -263,6 +266,7 @@ impl<'a> Planner<'a> {
     fn has_next_route(&self) -> bool {
         self.accepts_requests
             && !self.works()
+            && !self.feeds.iter().any(Feed::is_typed)
             && !self.routes.is_empty()
             && self.runs < self.last_run
     }
@@ -272,6 +276,9 @@ impl<'a> Planner<'a> {
         if !self.has_next_route() {
             return false;
         }
+        if self.feeds.iter().any(|feed| !feed.is_http()) {
+            self.topic_effects = Some(self.result.effects.clone());
+        }
         self.abandoned.append(&mut self.feeds);
         self.feeds.extend(self.routes.pop_front());
         true
@@ -279,7 +286,8 @@ impl<'a> Planner<'a> {
 
     /// Describes the last run if no input has had an output.
     pub fn failed_run(&self) -> Option<Effects> {
-        let mut effects = (!self.works()).then(|| self.result.effects.clone())?;
+        let effects = self.topic_effects.as_ref().unwrap_or(&self.result.effects);
+        let mut effects = (!self.works()).then(|| effects.clone())?;
         if let Some(error) = &self.last_error {
             effects.add_row("error", format!("a later run ended early: {error}"));
         }

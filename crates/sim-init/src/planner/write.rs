@@ -10,7 +10,7 @@ use crate::log::Log;
 use crate::options::Options;
 
 pub const ROW_STEP: &str = "If the input refers to a row, add that to the file of the database, or \
-    add the process that creates it as a [[test.process]].";
+    create it in a [[test.step]] or a [[test.process]].";
 const INPUT_STEP: &str = "Write a real record, with {token} in a field that reaches the output, \
     and add the `key`, `header` or `schema` that it needs.";
 
@@ -288,7 +288,7 @@ impl Planner<'_> {
 
 /// Says what became of the best input, and how to correct it.
 fn input_step(best: &Attempt) -> String {
-    if best.outputs == Outputs::WithoutTokens {
+    if best.outputs == Outputs::WithoutTokens && !best.lacks_row {
         let totals = "If they are totals, add claim = \"changed=0\".";
         format!("The outputs had no token. {INPUT_STEP} {totals}")
     } else if best.flow.diverted > 0
