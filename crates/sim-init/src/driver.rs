@@ -150,7 +150,7 @@ fn explore(
             }
         };
         drop(scratch);
-        let goes_on = goes_on || interview.ask(planner) || planner.try_next_route();
+        let goes_on = interview.ask(planner, goes_on) || goes_on || planner.try_next_route();
         if (console.is_interrupted)() {
             return Err(FirstRunError::Interrupted.into());
         } else if !goes_on {

@@ -13,6 +13,8 @@ pub const COUNT: usize = 20;
 /// The origins of the candidates that are not guessed.
 pub const OPTION: &str = "--value";
 pub const TYPED: &str = "your record";
+/// The runs without a hint that have tried the likely inputs.
+const LIKELY_RUNS: usize = 2;
 const MAX_REPAIRS: usize = 8;
 
 #[derive(Clone, Debug)]
@@ -55,6 +57,8 @@ pub struct Feed {
     repairs: usize,
     /// Whether the current proposal corrects the best one.
     is_repaired: bool,
+    /// Whether an output or an error has led to the current proposal.
+    has_hint: bool,
 }
 
 fn proposals(candidate: &Candidate) -> Vec<Proposal> {
@@ -94,6 +98,7 @@ impl Feed {
             waiting,
             repairs: 0,
             is_repaired: false,
+            has_hint: false,
         }
     }
 
@@ -110,6 +115,13 @@ impl Feed {
     /// Returns whether an input was sent, or the user's record could not be.
     pub fn was_tried(&self) -> bool {
         self.best.is_some() || self.is_typed()
+    }
+
+    /// Returns whether only unlikely guesses remain.
+    pub fn is_guessing(&self) -> bool {
+        self.best.is_some()
+            && self.failures >= LIKELY_RUNS
+            && !(self.has_hint || self.works() || self.is_typed())
     }
 
     pub fn is_typed(&self) -> bool {
@@ -162,6 +174,7 @@ impl Feed {
     pub fn advance(&mut self, survives: bool) {
         self.failures += 1;
         self.is_repaired = false;
+        self.has_hint = false;
         let Some(next) = self.waiting.pop_front() else { return self.settle() };
         let encoding = next.candidate.encoding.clone();
         self.current = vec![next];
@@ -212,6 +225,7 @@ impl Feed {
             flow.refusals.iter().any(|response| regex!(r"\b(30\d|40[1345])\b").is_match(response));
         if let Some(repaired) = self.repaired(log) {
             self.repairs += 1;
+            self.has_hint = true;
             let origin = self.best.as_ref().map(|best| &best.proposal.candidate.origin);
             self.is_repaired = origin == Some(&repaired.origin);
             self.waiting.retain(|proposal| proposal.candidate != sent.candidate);
@@ -248,5 +262,6 @@ impl Feed {
             self.waiting.push_front(self.current[*index].clone());
         }
         self.current = vec![self.current[*best].clone()];
+        self.has_hint = true;
     }
 }

@@ -31,10 +31,11 @@ pub struct Interview<'a> {
 }
 
 impl Interview<'_> {
-    /// Asks until the user gives an answer, and returns whether there was one.
-    pub fn ask(&mut self, planner: &mut Planner<'_>) -> bool {
+    /// Asks until the user gives an answer, and returns whether there was one. `has_run` says
+    /// whether the planner has another run even without an answer.
+    pub fn ask(&mut self, planner: &mut Planner<'_>, has_run: bool) -> bool {
         while self.terminal.is_open()
-            && let Some(gap) = planner.next_gap()
+            && let Some(gap) = if has_run { planner.early_gap() } else { planner.next_gap() }
         {
             (self.console.line)("");
             planner.explain(&gap).iter().for_each(|line| (self.console.line)(line));
@@ -104,7 +105,7 @@ impl Interview<'_> {
             return Err(AnswerError::NoToken);
         } else if !is_http {
             let key = self.terminal.ask("key (optional)", Echo::On);
-            input.key = key.map(|key| record::without_secrets(&key));
+            input.keys.extend(key.iter().flat_map(|key| record::key_templates(key)));
         }
         while let Some(typed) = self.terminal.ask("name of a header (optional)", Echo::On) {
             let (name, value) = typed.split_once(['=', ':']).unwrap_or((&typed, ""));

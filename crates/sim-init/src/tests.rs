@@ -229,6 +229,11 @@ fn a_variable_file_can_have_several_lines_and_references() {
 }
 
 #[test]
+fn a_spring_profile_is_no_variable_file() {
+    assert!(documented(&repository("== application-env.properties\na.b=1")).is_empty());
+}
+
+#[test]
 fn a_changed_variable_has_a_comment() {
     let options = &Options::default();
     let repository = &repository(&format!("{COMPOSE}== app.py\nread(COPY, MODE)"));
@@ -275,11 +280,21 @@ fn flow(origin: &str, delivered: impl IntoIterator<Item = usize>) -> Flow {
 fn one_run_chooses_among_several_inputs() {
     let mut feed = Feed::new("orders", &candidates(SPRING));
     feed.update(&flow("orders", []), &Log::default(), true);
+    assert!(!feed.is_guessing());
     let valid = feed.current[2].value.clone();
     feed.update(&flow("orders", [2]), &Log::default(), true);
     feed.update(&flow("orders", 0..COUNT), &Log::default(), true);
     assert!(feed.is_settled);
     assert_eq!(feed.current[0].value, valid);
+}
+
+#[test]
+fn the_user_is_asked_before_the_unlikely_guesses() {
+    let mut feed = Feed::new("orders", &candidates(SPRING));
+    for _ in 0..2 {
+        feed.update(&flow("orders", []), &Log::default(), false);
+    }
+    assert!(feed.is_guessing() && !feed.is_settled);
 }
 
 /// Returns the file for an application whose runs all have these flows.

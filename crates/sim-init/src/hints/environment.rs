@@ -20,6 +20,7 @@ pub fn is_for_application(name: &str) -> bool {
 fn is_variable_file(file: &File) -> bool {
     has_word(file.name(), "env")
         && !has_word(file.name(), "prod production staging")
+        && !file.name().starts_with("application-")
         && !file.has_extension(CODE)
         && !file.has_extension("json md yml yaml")
 }

@@ -56,7 +56,8 @@ impl Scalar<'_> {
 
     /// Returns a text of the same form with a token, unless the value looks like a constant.
     fn with_token(&self) -> Option<String> {
-        let is_constant = regex!(r"^[A-Z_]+$|^\d{4}-\d\d-\d\d|\{now").is_match(self.text);
+        let is_constant =
+            regex!(r"^[A-Z_]+$|^\d{4}-\d\d-\d\d|^\d+(\.\d+)+$|/|\{now").is_match(self.text);
         if is_constant || is_selector(self.name) || is_time(self.name) {
             None
         } else if !self.is_string {
@@ -121,13 +122,21 @@ pub fn templates(record: &str) -> Vec<String> {
     distinct(templates)
 }
 
+/// Returns a key with a token, and then as it is. Equal keys would all go to one partition.
+pub fn key_templates(key: &str) -> Vec<String> {
+    let key = without_secrets(key);
+    let scalar = Scalar { name: "", text: &key, bytes: 0..key.len(), is_string: true };
+    let unique = scalar.with_token().filter(|_| !key.contains('{'));
+    unique.into_iter().chain([key]).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_record_keeps_its_values_apart_from_the_token() {
-        let record = r#"{"id": 7, "customerId": "c-12", "step": "END", "price": 1.5}"#;
+        let record = r#"{"id": 7, "customerId": "c-12", "step": "END", "price": 1.5, "v": "1.0"}"#;
         let with = |id: &str, customer: &str| record.replace('7', id).replace("12", customer);
         assert_eq!(
             templates(record),
@@ -135,6 +144,12 @@ mod tests {
         );
         assert_eq!(templates("7;{token}"), ["7;{token}"]);
         assert!(templates("7;a").is_empty() && templates(r#"{"id": 7"#).is_empty());
+    }
+
+    #[test]
+    fn each_input_gets_its_own_key() {
+        assert_eq!(key_templates("order-12"), ["order-{token}", "order-12"]);
+        assert_eq!(key_templates("{uuid}"), ["{uuid}"]);
     }
 
     #[test]

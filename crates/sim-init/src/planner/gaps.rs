@@ -1,6 +1,6 @@
 //! Says what only the user can know, and takes the answers.
 
-use super::write::{ROW_STEP, quote, seen};
+use super::write::{quote, remedy, seen};
 use super::{MAX_RUNS, Planner};
 use crate::feed::{Feed, Outputs, TYPED};
 use crate::input::{Candidate, Encoding};
@@ -22,16 +22,28 @@ pub enum Gap {
     Unknown,
 }
 
+impl Gap {
+    fn of_feed(feed: &Feed) -> Gap {
+        Gap::Input { origin: feed.origin.clone(), is_http: feed.is_http() }
+    }
+}
+
 #[derive(Default)]
 pub struct TypedInput {
     pub templates: Vec<String>,
-    pub key: Option<String>,
+    pub keys: Vec<String>,
     pub headers: Vec<String>,
 }
 
 impl Planner<'_> {
     fn feed_of(&self, origin: &str) -> Option<&Feed> {
         self.feeds.iter().find(|feed| feed.origin == origin)
+    }
+
+    /// Returns a topic whose likely inputs have failed. Asking is quicker than trying the others.
+    pub fn early_gap(&self) -> Option<Gap> {
+        let feeds = self.feeds.iter().filter(|feed| !feed.is_http() && feed.is_guessing());
+        feeds.map(Gap::of_feed).find(|gap| !self.skipped.contains(gap))
     }
 
     /// Returns the first gap that the user has not skipped.
@@ -46,12 +58,7 @@ impl Planner<'_> {
         let has_topics = self.abandoned.iter().any(|feed| !feed.is_http());
         if !has_topics {
             let open = self.feeds.iter().filter(|feed| !feed.works() && feed.was_tried());
-            gaps.extend(
-                open.map(|feed| Gap::Input {
-                    origin: feed.origin.clone(),
-                    is_http: feed.is_http(),
-                }),
-            );
+            gaps.extend(open.map(Gap::of_feed));
         }
         if !self.works() {
             let is_unexplained = gaps.is_empty() && self.result.run.inputs.read == 0;
@@ -87,7 +94,7 @@ impl Planner<'_> {
         } else {
             format!("No input of {origin} had an output.")
         });
-        lines.extend(best.filter(|best| best.lacks_row).map(|_| ROW_STEP.into()));
+        lines.extend(best.and_then(remedy).map(str::to_owned));
         lines.push("Paste a real record, or name a file with one. It is saved in the test.".into());
         lines
     }
@@ -133,8 +140,11 @@ impl Planner<'_> {
             };
             encoding.headers.retain(|header| !header.split('=').next().is_some_and(is_typed));
             encoding.headers.extend_from_slice(&input.headers);
-            encoding.key = input.key.clone().or(encoding.key.take());
         }
+        let keyed = input.keys.iter().flat_map(|key| {
+            encodings.iter().map(|encoding| Encoding { key: Some(key.clone()), ..encoding.clone() })
+        });
+        let encodings = if input.keys.is_empty() { encodings } else { keyed.collect() };
         let candidates = encodings.into_iter().map(|encoding| {
             Candidate::of_templates(TYPED, origin, encoding, input.templates.clone())
         });

@@ -9,7 +9,7 @@ use crate::input::Encoding;
 use crate::log::Log;
 use crate::options::Options;
 
-pub const ROW_STEP: &str = "If the input refers to a row, add that to the file of the database, or \
+const ROW_STEP: &str = "If the input refers to a row, add that to the file of the database, or \
     create it in a [[test.step]] or a [[test.process]].";
 const INPUT_STEP: &str = "Write a real record, with {token} in a field that reaches the output, \
     and add the `key`, `header` or `schema` that it needs.";
@@ -286,18 +286,24 @@ impl Planner<'_> {
     }
 }
 
+/// Says what may help besides another input.
+pub fn remedy(best: &Attempt) -> Option<&'static str> {
+    if best.flow.written.contains(&best.flow.origin) {
+        Some("The application wrote to this input topic. An output has to go to another one.")
+    } else if best.lacks_row || best.flow.diverted > 0 {
+        Some(ROW_STEP)
+    } else {
+        let totals = "If the outputs are totals, add claim = \"changed=0\".";
+        (best.outputs == Outputs::WithoutTokens).then_some(totals)
+    }
+}
+
 /// Says what became of the best input, and how to correct it.
 fn input_step(best: &Attempt) -> String {
-    if best.outputs == Outputs::WithoutTokens && !best.lacks_row {
-        let totals = "If they are totals, add claim = \"changed=0\".";
-        format!("The outputs had no token. {INPUT_STEP} {totals}")
-    } else if best.flow.diverted > 0
-        && let Some(topic) = best.flow.written.first()
-    {
-        format!("The inputs went to {topic}. {INPUT_STEP} {ROW_STEP}")
-    } else if best.lacks_row {
-        format!("No input had an output. {INPUT_STEP} {ROW_STEP}")
-    } else {
-        format!("No input had an output. {INPUT_STEP}")
-    }
+    let result = match best.flow.written.first() {
+        _ if best.outputs == Outputs::WithoutTokens => "The outputs had no token.".into(),
+        Some(topic) if best.flow.diverted > 0 => format!("The inputs went to {topic}."),
+        Some(_) | None => "No input had an output.".to_owned(),
+    };
+    format!("{result} {INPUT_STEP} {}", remedy(best).unwrap_or_default())
 }
