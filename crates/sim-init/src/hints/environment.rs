@@ -108,18 +108,16 @@ struct Server {
 
 fn server_of(repository: &Repository, name: &str) -> Option<Server> {
     let is_database = has_word(name, "db database datasource dsn sql");
-    let libraries = &repository.libraries;
-    let is_for = |store| is_database && libraries.has_driver(store);
     Some(if has_word(name, "registry") {
         Server { host: "registry", port: 8081, url: "{registry}" }
     } else if has_word(name, "kafka broker brokers bootstrap") {
         Server { host: "kafka", port: 9092, url: "{broker}" }
     } else if has_word(name, "redis") {
         Server { host: "redis", port: 6379, url: "redis://redis:6379" }
-    } else if has_word(name, "mongo mongodb") || is_for("mongodb") {
+    } else if has_word(name, "mongo mongodb") || (is_database && repository.uses(&["mongo"])) {
         Server { host: "mongodb", port: 27017, url: "mongodb://mongodb:27017/test" }
-    } else if has_word(name, "mysql") || is_for("mysql") {
-        let is_go = libraries.has("go-sql-driver");
+    } else if has_word(name, "mysql") || (is_database && repository.uses(&["mysql"])) {
+        let is_go = repository.uses(&["go-sql-driver"]);
         let url =
             if is_go { "test@tcp(mysql)/test?parseTime=true" } else { "mysql://test@mysql/test" };
         Server { host: "mysql", port: 3306, url }
