@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use seedlog_sim_test::{Discovery, Flow, TopicRole};
+use seedlog_sim_test::{Discovery, Flow, Note, TopicRole};
 
 use crate::draft::{Draft, marked_line};
 use crate::feed::{COUNT, Feed};
@@ -13,7 +13,7 @@ use crate::input::{Candidate, Catalog, repair};
 use crate::libraries::Libraries;
 use crate::log::Log;
 use crate::options::Options;
-use crate::planner::Planner;
+use crate::planner::{Gap, Planner};
 use crate::repository::{File, Repository};
 use crate::secrets;
 use crate::setup::Context;
@@ -362,4 +362,30 @@ fn a_notice_of_a_skipped_drop_is_no_missing_table() {
     assert!(
         !Log(r#"constraint "b" of relation "a" does not exist, skipping"#.into()).lacks_table()
     );
+}
+
+#[test]
+fn a_missing_table_is_asked_for_before_a_record() {
+    let options = &Options::default();
+    let repository = &repository("== requirements.txt\npsycopg");
+    let spring = &Spring::default();
+    let inherited = &BTreeSet::new();
+    let mut planner =
+        Planner::new(Context { options, repository, spring, inherited, project: None });
+    let mut found = Discovery::default();
+    found.topics.inputs.push("orders".into());
+    found.run.flows.push(flow("orders", []));
+    let message = "ERROR relation \"paid\" does not exist".into();
+    found.run.log.push(Note {
+        at: found.run.flows[0].period.start,
+        process: "app".into(),
+        message,
+    });
+    planner.begin_run();
+    assert!(!planner.observe(found));
+    assert_eq!(planner.next_gap(), Some(Gap::Tables("postgres")));
+    planner.skip(Gap::Tables("postgres"));
+    assert_eq!(planner.next_gap(), Some(Gap::Input { origin: "orders".into(), is_http: false }));
+    planner.set_tables("postgres", "paid.sql".into());
+    assert_eq!(planner.begin_run(), "run 2, with postgres (paid.sql)");
 }

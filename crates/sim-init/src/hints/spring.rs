@@ -10,7 +10,7 @@ const EXTENSIONS: &str = "yml yaml properties";
 pub struct Spring {
     /// The values by the letters of their keys.
     settings: Settings,
-    /// The keys as they are written, by their letters. It also has the empty ones of other profiles.
+    /// The keys as they are written, by their letters, with the empty ones of other profiles.
     keys: Settings,
     /// The files that a config server would send. A later one overrides an earlier one.
     served_files: Vec<String>,
