@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 
 use zip::ZipArchive;
 
-use crate::repository::{BUILD_FILES, Repository, normalize};
-use crate::text::{is_listed, regex};
+use crate::text::regex;
 
 /// Where Maven, Gradle and Quarkus put the libraries, from the directory of a jar or a script.
 const JAR_DIRECTORIES: [&str; 3] = ["lib", "lib/main", "../lib"];
@@ -93,17 +92,9 @@ impl Libraries {
         (!names.is_empty()).then(|| Libraries(names.join("\n").to_lowercase()))
     }
 
-    /// Reads the application's build files, and the POMs of its parent directories.
-    pub fn declared(repository: &Repository) -> Libraries {
-        let home = normalize(&repository.current.join(&repository.home));
-        let parents = repository.files.iter().filter(|file| {
-            let directory = normalize(&repository.current.join(file.directory()));
-            file.name() == "pom.xml" && file.distance > 0 && home.starts_with(directory)
-        });
-        let own = repository.own_files().filter(|file| is_listed(BUILD_FILES, file.name()));
-        let text = Vec::from_iter(own.chain(parents).map(|file| file.text.as_str())).join("\n");
+    pub fn declared(build_files: &str) -> Libraries {
         let unused = regex!(r"(?s:<dependencyManagement>.*?</dependencyManagement>|<!--.*?-->)");
-        Libraries(unused.replace_all(&text, "").to_lowercase())
+        Libraries(unused.replace_all(build_files, "").to_lowercase())
     }
 
     /// Returns whether a library has one of these names, between characters that are no letters.
@@ -136,8 +127,6 @@ mod tests {
     use zip::write::SimpleFileOptions;
 
     use super::*;
-    use crate::setup::STORES;
-    use crate::tests::repository;
 
     fn jar(names: &str) -> Vec<u8> {
         let mut writer = ZipWriter::new(Cursor::new(Vec::new()));
@@ -149,7 +138,12 @@ mod tests {
     }
 
     fn stores(libraries: &Libraries) -> String {
-        Vec::from_iter(STORES.into_iter().filter(|store| libraries.has_driver(store))).join(" ")
+        Vec::from_iter(
+            ["postgres", "mysql", "mongodb", "redis"]
+                .into_iter()
+                .filter(|store| libraries.has_driver(store)),
+        )
+        .join(" ")
     }
 
     #[test]
@@ -188,16 +182,5 @@ mod tests {
             assert_eq!(found.as_ref().map(stores).as_deref(), expected, "{command}");
         }
         fs::remove_dir_all(root).unwrap();
-    }
-
-    #[test]
-    fn build_files_show_drivers_and_source_code_does_not() {
-        let mut repository = repository(
-            "== package.json\n{\"ioredis\": \"5\"}\n== app.py\nimport pymongo\n\
-             == ../pom.xml\npostgresql <dependencyManagement>mysql</dependencyManagement>\n\
-             == ../other/pom.xml\nmysql",
-        );
-        repository.files[2..].iter_mut().for_each(|file| file.distance = 1);
-        assert_eq!(stores(&Libraries::declared(&repository)), "postgres redis");
     }
 }

@@ -133,6 +133,18 @@ impl Repository {
             .any(|file| texts.iter().any(|text| file.text.contains(text)))
     }
 
+    /// Reads the application's build files, and the POMs of its parent directories.
+    pub fn declared_libraries(&self) -> Libraries {
+        let home = normalize(&self.current.join(&self.home));
+        let parents = self.files.iter().filter(|file| {
+            let directory = normalize(&self.current.join(file.directory()));
+            file.name() == "pom.xml" && file.distance > 0 && home.starts_with(directory)
+        });
+        let own = self.own_files().filter(|file| is_listed(BUILD_FILES, file.name()));
+        let texts = Vec::from_iter(own.chain(parents).map(|file| file.text.as_str()));
+        Libraries::declared(&texts.join("\n"))
+    }
+
     /// Returns the files at or below a path that another file names.
     pub fn referenced(&self, from: &File, path: &str) -> impl Iterator<Item = &File> + use<'_> {
         let path = self.resolve(from, path);

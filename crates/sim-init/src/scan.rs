@@ -119,6 +119,6 @@ pub fn read(current: &Path, command: &[String], is_interrupted: fn() -> bool) ->
         is_interrupted: Some(is_interrupted),
     };
     repository.libraries =
-        Libraries::built(current, command).unwrap_or_else(|| Libraries::declared(&repository));
+        Libraries::built(current, command).unwrap_or_else(|| repository.declared_libraries());
     repository
 }

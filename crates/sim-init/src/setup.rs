@@ -16,7 +16,7 @@ use crate::secrets::{REPLACED, is_secret};
 use crate::syntax::{Settings, unchanged};
 use crate::text::{capture, contains_any, distinct, has_word, is_listed, letters, regex};
 
-pub const STORES: [&str; 4] = ["postgres", "mysql", "mongodb", "redis"];
+const STORES: [&str; 4] = ["postgres", "mysql", "mongodb", "redis"];
 const SQL_STORES: [&str; 2] = ["postgres", "mysql"];
 const CONFIG_STUB: &str = "config-server";
 const EMPTY_CONFIG: &str = r#"{"name":"test","propertySources":[{"name":"test","source":{}}]}"#;

@@ -10,7 +10,6 @@ use crate::hints::environment::documented;
 use crate::hints::migrations::{Dialect, choices};
 use crate::hints::spring::Spring;
 use crate::input::{Candidate, Catalog, repair};
-use crate::libraries::Libraries;
 use crate::log::Log;
 use crate::options::Options;
 use crate::planner::{Gap, Planner};
@@ -25,7 +24,7 @@ pub fn repository(text: &str) -> Repository {
     let parts = text.split("\n== ").skip(1).filter_map(|part| part.split_once('\n'));
     let files = parts.map(|(path, text)| File::new(path.into(), text, 0)).collect();
     let mut repository = Repository { files, current: "/shop".into(), ..Repository::default() };
-    repository.libraries = Libraries::declared(&repository);
+    repository.libraries = repository.declared_libraries();
     repository
 }
 
@@ -388,4 +387,17 @@ fn a_missing_table_is_asked_for_before_a_record() {
     assert_eq!(planner.next_gap(), Some(Gap::Input { origin: "orders".into(), is_http: false }));
     planner.set_tables("postgres", "paid.sql".into());
     assert_eq!(planner.begin_run(), "run 2, with postgres (paid.sql)");
+}
+
+#[test]
+fn build_files_show_drivers_and_source_code_does_not() {
+    let mut repository = repository(
+        "== package.json\n{\"ioredis\": \"5\"}\n== app.py\nimport pymongo\n\
+         == ../pom.xml\npostgresql <dependencyManagement>mysql</dependencyManagement>\n\
+         == ../other/pom.xml\nmysql",
+    );
+    repository.files[2..].iter_mut().for_each(|file| file.distance = 1);
+    let libraries = repository.declared_libraries();
+    assert!(libraries.has_driver("postgres") && libraries.has_driver("redis"));
+    assert!(!libraries.has_driver("mysql") && !libraries.has_driver("mongodb"));
 }
