@@ -63,6 +63,9 @@ pub enum Activity {
     /// It has made no progress for much longer than its work takes. A thread that keeps spinning
     /// then gets only a small share of the simulated time.
     Stalled,
+    /// A debugger has stopped it. No time passes while the driver waits, and its system calls cause
+    /// no delays, so that it can still respond to the debugger.
+    Debugged,
 }
 
 /// Every thread but the driver waits.

@@ -50,6 +50,10 @@ impl Controller {
         match *self {}
     }
 
+    pub const fn last_sender(&self) -> Option<i32> {
+        match *self {}
+    }
+
     pub const fn usage(&self) -> Usage {
         match *self {}
     }

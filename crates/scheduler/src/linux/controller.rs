@@ -124,6 +124,7 @@ impl Controller {
             Activity::Working => 0,
             Activity::Resting => protocol::RESTING,
             Activity::Stalled => protocol::STALLED,
+            Activity::Debugged => protocol::DEBUGGED,
         };
         let mut response = [[0; 8]; 2];
         loop {
@@ -156,6 +157,15 @@ impl Controller {
     /// Returns whether [`Usage::unsupported`] is set.
     pub fn has_unsupported_use(&self) -> bool {
         OWN_PAGE.has_unsupported_use.load(Ordering::Relaxed) != 0
+    }
+
+    /// Returns the thread of the application that has last written to a socket. A turn has at most
+    /// one send, and the harness runs next. So a proxy that was waiting gets the sender of its
+    /// request.
+    pub fn last_sender(&self) -> Option<i32> {
+        let mut response = [0; 4];
+        call_tracer(protocol::LAST_SENDER, [0; 2], &mut response);
+        Some(i32::from_ne_bytes(response)).filter(|thread| *thread != 0)
     }
 
     pub fn usage(&self) -> Usage {

@@ -11,17 +11,20 @@ use serde::{Deserialize, Serialize};
 pub const CALL: i64 = libc::SYS_sched_get_priority_max;
 
 /// Waits until all other threads do. The values are the interval of the servers' timeouts, and
-/// [`RESTING`], [`STALLED`] or 0. The response is empty if no time may be skipped, and else has the
-/// times until the two deadlines, or zeros.
+/// [`RESTING`], [`STALLED`], [`DEBUGGED`] or 0. The response is empty if no time may be skipped,
+/// and else has the times until the two deadlines, or zeros.
 pub const AWAIT_IDLE: u64 = 0x5eed_0001;
 pub const RESTING: u64 = 1;
 pub const STALLED: u64 = 2;
+pub const DEBUGGED: u64 = 3;
 /// The values are whether the next command is a server, and the number of its observer, or 0.
 pub const PREPARE_COMMAND: u64 = 0x5eed_0003;
 /// Waits for an [`Attempt`], in JSON. The value is whether the previous one is allowed.
 pub const NEXT_ATTEMPT: u64 = 0x5eed_0004;
 /// The response is the usage, in JSON.
 pub const USAGE: u64 = 0x5eed_0005;
+/// The response is the ID of the application's thread that has last written to a socket, or 0.
+pub const LAST_SENDER: u64 = 0x5eed_0006;
 
 pub const MAX_RESPONSE: usize = 1 << 16;
 

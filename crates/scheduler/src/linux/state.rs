@@ -119,6 +119,8 @@ pub struct Sockets {
     pub has_outside_peer: bool,
     /// The TCP sockets that have bytes to send, by their inodes.
     pub congested: BTreeMap<u64, File>,
+    /// The thread of the application that has last written to a stream.
+    pub last_sender: i32,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -145,3 +145,15 @@ fn the_timeout_of_a_server_is_late_by_less_than_the_interval() {
     policy.set_server_interval(10 * MILLISECOND);
     assert_eq!(policy.deadlines().first, Some(START + 30 * MILLISECOND));
 }
+
+#[test]
+fn a_debugged_application_sends_without_a_delay_and_a_server_does_not() {
+    let mut policy = Policy::new(1);
+    policy.add(1, Class::Application, 1);
+    policy.add(2, Class::Server, 2);
+    policy.activity = Activity::Debugged;
+    assert!((0..2_000).all(|_| !policy.charge(1, Work::Send) && !policy.charge(1, Work::Call)));
+    assert!(policy.charge(2, Work::Send));
+    // A loop that polls must still end its turn.
+    assert!((0..100_000).any(|_| policy.charge(1, Work::Call)));
+}

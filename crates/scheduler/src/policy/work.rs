@@ -129,7 +129,9 @@ impl Workload {
         if work == Work::Send {
             self.silent_budgets = Some(0);
         }
+        let is_debugged = activity == Activity::Debugged && self.class == Class::Application;
         let delay = match work {
+            Work::Send | Work::Call if is_debugged => self.spend(FILE_COST, activity),
             Work::Start => Some(draw_delay(&mut self.durations, MAX_START_STEPS)),
             Work::Send => Some(draw_delay(&mut self.durations, MAX_SEND_STEPS)),
             Work::File => self.spend(FILE_COST, activity),

@@ -32,9 +32,13 @@ impl Tracer {
                 self.policy.activity = match second {
                     0 => Activity::Working,
                     protocol::STALLED => Activity::Stalled,
+                    protocol::DEBUGGED => Activity::Debugged,
                     _ => Activity::Resting,
                 };
-                self.idle_limit = Some(round_up(self.now() + 1, MILLISECOND));
+                self.idle_limit = Some(match second {
+                    protocol::DEBUGGED => self.now(),
+                    _ => round_up(self.now() + 1, MILLISECOND),
+                });
                 Ok(self.suspend(id))
             }
             protocol::PREPARE_COMMAND => {
@@ -50,6 +54,9 @@ impl Tracer {
                 self.usage.real_time = to_duration(sys::real_time() - self.real_start);
                 let response = serde_json::to_vec(&self.usage).map_err(io::Error::other)?;
                 self.respond(id, &response).map(Outcome::Return)
+            }
+            protocol::LAST_SENDER => {
+                self.respond(id, &self.sockets.last_sender.to_ne_bytes()).map(Outcome::Return)
             }
             _ => Ok(Outcome::Run),
         }

@@ -94,13 +94,20 @@ impl Tracer {
 
     /// Acts on the pending signals of a process. As in the kernel, its first thread is preferred.
     pub fn deliver_signals(&mut self, id: i32) {
+        self.deliver_signals_to(id, id);
+    }
+
+    /// Does the same, but prefers another thread. `kill` does that if it gets the ID of one.
+    fn deliver_signals_to(&mut self, id: i32, preferred: i32) {
         let (Some(process), Ok(status)) = (self.processes.get_mut(&id), Status::read(id)) else {
             return;
         };
+        let mut threads = process.threads.clone();
+        threads.sort_by_key(|thread| *thread != preferred);
         let is_paused = pending(&status) & bit(libc::SIGSTOP) != 0;
         let has_changed = std::mem::replace(&mut process.is_paused, is_paused) != is_paused;
         let mut signals = status.signals("ShdPnd");
-        for thread in process.threads.clone() {
+        for thread in threads {
             if has_changed {
                 self.policy.set_paused(thread, is_paused);
             }
@@ -139,6 +146,8 @@ impl Tracer {
             threads.into_iter().for_each(|thread| self.deliver_thread_signals(thread));
         } else if is_known && self.processes.contains_key(&target) {
             self.deliver_signals(target);
+        } else if let Some(thread) = self.threads.get(&target).filter(|_| is_known) {
+            self.deliver_signals_to(thread.process, target);
         } else {
             for process in Vec::from_iter(self.processes.keys().copied()) {
                 self.deliver_signals(process);

@@ -199,6 +199,9 @@ impl Tracer {
         let Some(buffers) = buffers_of(&memory, &call)?.filter(|_| has_only_bytes) else {
             return self.run_when_ready(id, call, file, libc::POLLOUT);
         };
+        if kind == Kind::Socket && self.thread(id).class == Class::Application {
+            self.sockets.last_sender = id;
+        }
         loop {
             let written = self.thread(id).progress.written;
             let so_far = Outcome::Return(written.cast_signed());
