@@ -155,6 +155,12 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
              needs that bean in factory.setCommonErrorHandler(..), and Spring Cloud Stream in \
              commonErrorHandlerBeanName",
         ),
+        row(
+            Spring, &[RegistryErrorSkipped],
+            "the DefaultErrorHandler skips a DeserializationException at once; call \
+             removeClassification(DeserializationException.class), give it a BackOff without a \
+             limit, and pass only the error for an invalid record to addNotRetryableExceptions",
+        ),
         row(Spring, &[Acks], "set spring.kafka.producer.acks=all"),
         row(
             Spring, &[AbortedInputProcessed],
