@@ -13,6 +13,7 @@ use crate::call::Usage;
 use crate::clock::ClockUsage;
 use crate::fault::{Fault, Target};
 use crate::history::{History, Name};
+use crate::instance::Instance;
 use crate::plan::Case;
 use crate::undecided::{ReasonId, UndecidedReason};
 
@@ -155,12 +156,32 @@ pub struct Observations {
     /// The file of the user's project for each path that the log mentions, in any trial.
     #[serde(default)]
     pub sources: BTreeMap<String, String>,
-    /// Whether an instance that has hung can print the stacks of its threads.
-    #[serde(default)]
-    pub can_dump_threads: bool,
+    /// The known runtimes of each process, in any trial with the simulated clock.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub runtimes: BTreeMap<String, BTreeSet<Runtime>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dump: Option<RequestDump>,
     /// The instances that ran in an image and were stopped, in any trial.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub containers: BTreeMap<Name, StoppedContainer>,
+}
+
+/// What runs the code of a process. A later one often only starts an earlier one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+pub enum Runtime {
+    Jvm,
+    Node,
+    Python,
+    Go,
+}
+
+/// A thread dump that was taken while an instance waited for the response to a request.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct RequestDump {
+    pub at: Instant,
+    pub by: Instance,
+    /// The ID by which its process knows the thread that has sent a call.
+    pub sender: Option<u32>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]

@@ -7,6 +7,7 @@
 //! `discovery` chooses the topics from a first run, and `obstacle` says why such a run has failed.
 //! `logged_error` picks the error from a log, and `shell` quotes and fills commands.
 //! The `start_cache` makes the starts of the application cheaper, and `resume` continues a search.
+//! A `debugger` can attach to a replay.
 //! A `recording` saves the trials, and `doctor` tries what they need from the machine.
 //!
 //! The plan, the verdict and the diagnosis are pure functions of histories, in `seedlog-sim-judge`.
@@ -18,6 +19,7 @@
 pub mod bench;
 mod cluster;
 mod code;
+mod debugger;
 mod dependency;
 mod discovery;
 mod doctor;

@@ -34,6 +34,10 @@ pub struct TestArgs {
     /// Repeat the faults of a failure that an earlier test wrote to this file.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["scenario", "faults"])]
     pub replay: Option<PathBuf>,
+    /// Stop the replay shortly before the harmed input arrives, and wait for a debugger of the JVM,
+    /// Python or Node.js. No simulated time passes at a breakpoint.
+    #[arg(long, requires = "replay", conflicts_with_all = ["kafka", "exact", "is_try", "record"])]
+    pub debug: bool,
     /// Start the application, send one input of each kind, and show what each has caused. It
     /// injects no faults, and gives no verdict.
     #[arg(long = "try", conflicts_with_all = ["kafka", "junit", "html", "record", "shard"])]
@@ -42,7 +46,8 @@ pub struct TestArgs {
     /// deletes its topics and groups there, and stops if one of them exists.
     #[arg(long, value_name = "HOST:PORT")]
     pub kafka: Option<String>,
-    /// Print the result of every fault, and how many were covered at each request.
+    /// Print the result of every fault, and how many were covered at each request. After a
+    /// violation, also print the table of classes.
     #[arg(long, short, help_heading = "Reports")]
     pub verbose: bool,
     /// Print the result as one JSON object.
@@ -295,6 +300,9 @@ pub fn command(args: &TestArgs, words: &[OsString]) -> Result<u8, CommandError> 
     if let Some(bootstrap) = &args.kafka {
         test.use_kafka(bootstrap.clone(), args.spec.allow_remote);
     }
+    if args.debug {
+        test.use_debugger();
+    }
     test.resume.clone_from(&args.resume);
     if let Some(choice) = args.shard {
         let shard = fleet::shard(choice)?;
@@ -338,6 +346,9 @@ pub fn command(args: &TestArgs, words: &[OsString]) -> Result<u8, CommandError> 
     if args.shard.is_none() {
         let arguments = words.iter().skip(2).map(|word| word.to_string_lossy().into_owned());
         outcome.add_resume_command(&test, &Vec::from_iter(arguments));
+    }
+    if args.verbose {
+        outcome.show_classes();
     }
     let recorded = test.finish_recording(&outcome);
     let exit_code = output.write(report(test.name(), outcome, args.html.is_some()))?;

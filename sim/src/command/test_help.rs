@@ -26,7 +26,7 @@ Usage: sim test [OPTIONS] -- COMMAND   Test a command, such as python billing.py
   --claim CLAIMS     What must hold, as in lost=0,duplicated=0 [default: lost=0]
   --budget TIME      How long to search, or `full` for all faults [default: 2m]
   --faults CLASSES   The faults to test, such as deploys,crashes or all
-  --replay FILE      Repeat a failure that an earlier test saved
+  --replay FILE      Repeat a saved failure; with --debug, in your debugger
   --html FILE        Write the report as a page
 
 Run sim test --help for all options, and sim describe for faults and causes.

@@ -37,6 +37,28 @@ fn replay(directory: &Path, mode: &str, keys: &str) -> (Option<i32>, String) {
 }
 
 #[test]
+fn a_silent_loss_shows_the_line_that_waits_for_the_send() {
+    let directory = project("place");
+    let place = format!("place:   {} waits for the send to invoices", place_of("producer.flush()"));
+    let output = expect(replay(&directory, "drops", "clock = 'simulated'"), 1, &place);
+    assert!(output.find("| producer.flush()") < output.find("  1. "), "{output}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_replay_without_debugpy_says_so_and_keeps_its_verdict() {
+    let directory = project("debug");
+    expect(replay(&directory, "logs", ""), 1, "violated");
+    expect(
+        run(&directory, &["test", "--replay", "test.toml", "--debug"]),
+        1,
+        "pip install debugpy",
+    );
+    let on_real_clock = ["test", "--replay", "test.toml", "--debug", "--clock", "real"];
+    expect(run(&directory, &on_real_clock), 2, "needs --clock simulated");
+}
+
+#[test]
 #[ignore = "slow"]
 fn only_the_accepted_place_is_tolerated() {
     let directory = project("accept");

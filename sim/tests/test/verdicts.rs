@@ -43,7 +43,7 @@ fn a_search_finds_an_early_commit_and_its_replay_file_holds_after_the_fix() {
     let result = test(&directory, &["--faults", "crashes", "--count", "20"], &["commits-early"]);
     let output = expect(result, 1, "sim test --replay billing-1.toml");
     assert_eq!(output.matches("reproduced: ").count(), 1, "{output}");
-    assert!(output.contains("sim describe commit-before-ack\n") && output.contains("\ncounts: "));
+    assert!(output.contains("sim describe commit-before-ack\n") && !output.contains("\nfaults "));
     expect(run(&directory, &["replay", "test.trials", "--json"]), 1, "commit-before-ack");
     expect(test(&directory, &["--replay", "billing-1.toml"], &[]), 0, "held");
 }

@@ -92,7 +92,8 @@ pub enum Command<A: Arguments> {
     /// Explain an identifier from a report, or list them all.
     ///
     /// Knows the reasons for an undecided test, the causes, the faults, the rules of `sim check`,
-    /// and the rules by which `sim test` gives roles to topics, tables and fields.
+    /// the rules by which `sim test` gives roles to topics, tables and fields, and the terms of the
+    /// glossary. Common causes come with wrong and corrected code.
     #[command(after_help = "Examples:\n  sim describe no-output\n  \
         sim describe --kind fault\n  \
         sim describe --schema > seedlog.schema.json")]

@@ -12,13 +12,28 @@
  * @property {string} lane
  * @property {string | null} to
  * @property {"fetch" | "send" | "response" | "commit" | "write" | "fault" | "lifecycle"} kind
+ * @property {string} label The word at its arrow.
  * @property {boolean} is_problem
  * @property {string} text
+ * @property {number | null} place An index of the places of its trial.
+ *
+ * @typedef {object} Place A line of the project, or a library.
+ * @property {string | null} file
+ * @property {number | null} line
+ * @property {string} text
+ * @property {{first_line: number, lines: string[]} | null} source
+ * @property {string[]} stack
+ *
+ * @typedef {object} Race
+ * @property {string[]} handlers
+ * @property {{handler: number, text: string, place: number | null}[]} requests
  *
  * @typedef {object} Trial
  * @property {string} title
  * @property {Row[]} rows
  * @property {string | null} record The record that the diagram follows.
+ * @property {Place[]} places
+ * @property {Race | null} race
  * @property {Lane[]} lanes
  * @property {Step[]} events
  * @property {LogLine[]} log
@@ -134,13 +149,66 @@ function groupBy(items, keyOf) {
 /**
  * Lists labeled rows. A row without a label continues the previous one.
  * @param {Row[]} rows
+ * @param {Place[]} places They follow the cause.
  */
-function rowList(rows) {
+function rowList(rows, places = []) {
   return element("dl", {}, ...rows.flatMap(({ label, text }) => [
     element("dt", {}, label),
     element("dd", ["cause", "fix"].includes(label) ? { class: "main" } : {},
-      ["rerun", "replay"].includes(label) ? element("code", {}, text) : text),
+      ["rerun", "replay", "debug"].includes(label) ? element("code", {}, text) : text),
+    ...(label === "cause" ? places.flatMap(placeRow) : []),
   ]));
+}
+
+// The application's code
+
+/**
+ * Shows the lines around a place, and the stack in which it was found.
+ * @param {Place} place
+ */
+function placeRow({ line, text, source, stack }) {
+  const lines = source?.lines.map((code, at) => {
+    const number = source.first_line + at;
+    return element("div", number === line ? { class: "here" } : {},
+      element("span", { class: "number" }, String(number)), element("code", {}, code));
+  });
+  return [element("dt", {}, "place"), element("dd", {}, text,
+    lines ? element("div", { class: "source" }, ...lines) : null,
+    stack.length === 0 ? null : element("details", {},
+      element("summary", {}, "Stack"), element("pre", {}, stack.join("\n"))))];
+}
+
+/**
+ * Shows the one line of source that sends a request.
+ * @param {number | null} index
+ * @param {Place[]} places
+ */
+function sourceLine(index, places) {
+  const { file, line, source } = (index === null ? null : places[index]) ?? {};
+  if (!file || !line) return null;
+  const code = source?.lines[line - source.first_line]?.trim() ?? "";
+  return element("span", { class: "origin" },
+    element("span", { title: file }, `${file.split("/").at(-1)}:${line}`), " ",
+    element("code", {}, code));
+}
+
+/**
+ * Shows the requests of two handlers in a column each, in the order in which they took effect.
+ * @param {Trial} trial
+ */
+function raceTable({ race, places }) {
+  if (race === null) return [];
+  const rows = race.requests.map(({ handler, text, place }, at) => element("tr", {},
+    element("th", { scope: "row" }, String(at + 1)),
+    ...race.handlers.map((_, column) => (column === handler
+      ? element("td", { class: "request" }, element("b", {}, text), sourceLine(place, places))
+      : element("td")))));
+  const names = race.handlers.map(name => element("th", { scope: "col" }, name));
+  return [
+    element("h3", {}, "The race"),
+    element("table", { class: "race" },
+      element("tr", {}, element("th", { scope: "col" }, "step"), ...names), ...rows),
+  ];
 }
 
 // The application's log
@@ -238,7 +306,7 @@ function splitLog({ events, log }) {
  * @param {Step} event
  * @param {Lane[]} lanes
  */
-function drawing({ lane, to, kind }, lanes) {
+function drawing({ lane, to, kind, label }, lanes) {
   const from = lanes.findIndex(({ name }) => name === lane);
   const target = lanes.findIndex(({ name }) => name === to);
   if (from < 0) return [];
@@ -247,7 +315,7 @@ function drawing({ lane, to, kind }, lanes) {
   const arrow = element("div", {
     class: `arrow ${kind} ${target > from ? "right" : "left"}`,
     style: `--from: ${Math.min(from, target)}; --span: ${Math.abs(target - from)}`,
-  }, element("span", {}, kind));
+  }, element("span", {}, label));
   return [arrow, sign];
 }
 
@@ -265,16 +333,17 @@ function laneCell(lanes, event) {
 
 /**
  * @param {Step} event
- * @param {Lane[]} lanes
+ * @param {Trial} trial
  * @param {HTMLElement | null} log
  */
-function eventRow(event, lanes, log) {
+function eventRow(event, { lanes, places }, log) {
   const tag = event.kind === "fault" ? "fault" : event.is_problem ? "problem" : null;
   return element("li", { class: `step ${tag ?? ""}` },
     element("time", {}, seconds(event.at_ms)),
     laneCell(lanes, event),
     element("p", { class: "sentence" },
-      tag && element("span", { class: "tag" }, tag), element("span", {}, event.text)),
+      tag && element("span", { class: "tag" }, tag), element("span", {}, event.text),
+      sourceLine(event.place, places)),
     log);
 }
 
@@ -318,7 +387,7 @@ function diagram(trial) {
     logCell(before, token, () => false));
   const rows = events.flatMap((event, at) => [
     at === 0 ? null : gapRow(event.at_ms - events[at - 1].at_ms, lanes),
-    eventRow(event, lanes,
+    eventRow(event, trial,
       log.length === 0 ? null : logCell(stretches[at], token, line => line === 0)),
   ]);
   return [
@@ -341,7 +410,7 @@ function renderTrials(trials) {
     byId("findings").append(element("li", {}, prefix, link));
     byId("trials").append(element("section", { id, class: "trial" },
       element("h2", {}, prefix, element("bdi", {}, trial.title)),
-      rowList(trial.rows), ...diagram(trial)));
+      rowList(trial.rows, trial.places), ...raceTable(trial), ...diagram(trial)));
   });
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog::collections::{CollectTree as _, CompactSort as _};
 
+use super::RequestType;
 use super::dependency::{is_command, outbox_removal};
 use super::race::Race;
 use super::timeline::{Fact, FactKind};
@@ -18,6 +19,7 @@ fn fact(call: &Call, text: &str) -> Fact {
     let kind = if call.is_read() { FactKind::Fetch } else { FactKind::Send };
     Fact {
         location: Some(call.operation.dependency.clone()),
+        request: Some(RequestType::Call(call.operation.clone())),
         is_problem: call.failure.is_some() || (!call.is_read() && call.committed.is_none()),
         ..Fact::new(at, kind, &call.by, format!("{} {text}", call.by))
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use seedlog::collections::CollectTree as _;
 use seedlog::time::Instant;
 
-use super::{Fact, FactKind, calls, timeline};
+use super::{Fact, FactKind, RequestType, calls, timeline};
 use crate::call::Call;
 use crate::history::{Batch, Destination, History, StepResult};
 use crate::tokens::token;
@@ -67,6 +67,7 @@ impl<'a> Entity<'a> {
             );
             facts.push(Fact {
                 location: Some(commit.of.topic.clone()),
+                request: Some(RequestType::Commit),
                 ..Fact::new(commit.at, FactKind::Commit, &commit.by, text)
             });
         }

@@ -7,7 +7,8 @@
 //! `invariant`, `outcome` and `extra_success` apply to a test file, and follow a whole `entity`.
 //! `container` applies the causes of an image, which need reruns.
 //! `step` finds where a pipeline lost an input, and `fix` adapts the advice to the software.
-//! `timeline` and `calls` list the facts about one affected input.
+//! `timeline` and `calls` list the facts about one affected input, and `relevance` selects those
+//! for a report. `requests` chooses the requests whose place in the code explains a cause.
 
 mod affected;
 mod calls;
@@ -35,7 +36,9 @@ mod producer;
 mod race;
 mod recovery;
 mod redelivery;
+mod relevance;
 mod replication;
+mod requests;
 mod shutdown;
 mod software;
 mod state;
@@ -76,6 +79,7 @@ pub use known_issue::KnownIssue;
 pub(crate) use ordering::{Delivered, diagnose_race_without_faults};
 pub use race::{HandlerRequest, Interleaving};
 pub(crate) use recovery::diagnose_recovery;
+pub use requests::{Arrival, Passed, RequestType, SentRequest};
 pub use software::{framework_name, recognize};
 use symptoms::Symptoms;
 pub use timeline::{Fact, FactKind, insert_logged};
@@ -100,6 +104,8 @@ pub struct Diagnosis {
     pub outputs: Vec<String>,
     pub timeline: Vec<Fact>,
     pub cause: Cause,
+    /// The instance that shows the cause.
+    pub instance: Option<Instance>,
     /// The cause in words.
     pub explanation: String,
     /// The cause of which that is a special case.
@@ -133,6 +139,7 @@ impl Diagnosis {
             input: None,
             timeline,
             cause,
+            instance: None,
             explanation: cause.text().into(),
             general_cause: None,
             fix: fix.text,
@@ -159,6 +166,7 @@ impl Diagnosis {
         Diagnosis {
             summary,
             fix: fix.unwrap_or(general.fix),
+            instance: explanation.map(|found| found.instance.clone()),
             explanation: explanation.map_or(general.explanation, Explanation::text),
             order_fault: interleaving.as_ref().map(|race| race.fault.clone()),
             interleaving,
@@ -379,6 +387,7 @@ pub fn diagnose_input(
         outputs: problem.map(|problem| evidence.harmed_outputs(problem)).unwrap_or_default(),
         timeline,
         cause,
+        instance: explanation.as_ref().map(|found| found.instance.clone()),
         explanation: explanation.map_or_else(|| cause.text().into(), |found| found.text()),
         general_cause,
         fix: fix.text,

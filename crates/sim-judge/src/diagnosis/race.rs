@@ -7,7 +7,7 @@ use seedlog::time::Instant;
 
 use super::entity::Entity;
 use super::symptoms::Symptoms;
-use super::{Cause, Evidence, Explanation};
+use super::{Cause, Evidence, Explanation, SentRequest};
 use crate::call::{Call, Protocol};
 use crate::fault::{Action, Fault};
 use crate::history::{Event, History, Name, names_only_entity};
@@ -42,6 +42,10 @@ pub struct Interleaving {
     pub has_two_instances: bool,
     /// The read, the other write and the write, as lines of a timeline.
     pub(super) facts: Vec<super::Fact>,
+    /// The read, the write and the other write.
+    pub(super) decisive: [SentRequest; 3],
+    /// An input of the handler that has made that read.
+    pub(super) input: Option<usize>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +54,8 @@ pub struct HandlerRequest {
     /// An index of `handlers`.
     pub handler: usize,
     pub text: String,
+    /// It is `None` for a commit.
+    pub request: Option<SentRequest>,
 }
 
 /// Returns the write that rests on a read, among the later calls of its instance.
@@ -175,6 +181,7 @@ impl<'a> Race<'a> {
                 at: call.executed.unwrap_or(call.at),
                 handler,
                 text: call.operation.to_string(),
+                request: Some(SentRequest::of_call(call)),
             }));
             let last = calls.iter().rfind(|call| call.has_effect() && call.is_in_transaction);
             let committed = last.and_then(|call| call.committed);
@@ -182,10 +189,16 @@ impl<'a> Race<'a> {
                 at,
                 handler,
                 text: "COMMIT".into(),
+                request: None,
             }));
         }
         requests.compact_sort_by_key(|request| request.at);
+        let inputs =
+            calls[0].iter().flat_map(|call| call.inputs.iter().map(move |input| (call, *input)));
+        let input = inputs.min_by_key(|(call, input)| names_only_entity(&call.sent, *input));
         Interleaving {
+            input: input.map(|(_, input)| input),
+            decisive: [read, write, other].map(SentRequest::of_call),
             handlers: calls.map(|calls| describe_handler(&calls)),
             requests,
             fault: race_at(write),

@@ -11,7 +11,7 @@ use seedlog::message::produce::Acks;
 use seedlog::time::Instant;
 use seedlog_catalog::text::counted;
 
-use super::Cause;
+use super::{Cause, RequestType};
 use crate::call::TableName;
 use crate::claim::Kind;
 use crate::content::Change;
@@ -40,6 +40,9 @@ pub enum FactKind {
     Write,
     Fault,
     Lifecycle,
+    /// A group has removed an instance.
+    #[strum(serialize = "lifecycle")]
+    SessionEnd,
 }
 
 /// A line of a timeline.
@@ -51,6 +54,8 @@ pub struct Fact {
     pub instance: Option<Instance>,
     /// The topic, the dependency or the sink.
     pub location: Option<Name>,
+    /// What the instance has sent.
+    pub request: Option<RequestType>,
     pub text: String,
     pub is_problem: bool,
     /// How often it happened, and the time from the first to the last.
@@ -68,6 +73,7 @@ impl Fact {
             kind,
             instance,
             location: None,
+            request: None,
             text,
             is_problem: false,
             times: 1,
@@ -89,6 +95,7 @@ impl Fact {
             kind: FactKind::Write,
             instance: None,
             location,
+            request: None,
             text,
             is_problem,
             times: 1,
@@ -224,7 +231,8 @@ fn merge_restarts(history: &History, time: &Range<Instant>, facts: &mut Vec<Fact
         let EventKind::Exited(how) = &exit.kind else { continue };
         let mut own = facts.iter().filter(|fact| fact.instance.as_ref() == Some(&exit.instance));
         if own.all(|fact| {
-            fact.is_problem || matches!(fact.kind, FactKind::Fetch | FactKind::Lifecycle)
+            fact.is_problem
+                || matches!(fact.kind, FactKind::Fetch | FactKind::Lifecycle | FactKind::SessionEnd)
         }) {
             facts.retain(|fact| fact.instance.as_ref() != Some(&exit.instance));
             let text = format!("a new instance of {} also {how}", exit.instance.process());
@@ -355,8 +363,16 @@ pub(super) fn events(history: &History, input: Option<usize>) -> Vec<Fact> {
     });
     let facts =
         later.filter(|event| !is_error_of_call(history, input, event)).filter_map(|event| {
-            let is_fault = matches!(event.kind, EventKind::Fault(_));
-            let kind = if is_fault { FactKind::Fault } else { FactKind::Lifecycle };
+            let kind = if event.fault().is_some() {
+                FactKind::Fault
+            } else if matches!(
+                event.kind,
+                EventKind::SessionsExpired | EventKind::SessionsAwaited(_)
+            ) {
+                FactKind::SessionEnd
+            } else {
+                FactKind::Lifecycle
+            };
             Some(Fact::new(event.at, kind, &event.instance, describe(history, event)?))
         });
     facts.collect()
@@ -551,6 +567,7 @@ pub(super) fn send(history: &History, input: usize, batch: &Batch) -> Fact {
     let sent = format!("{by} sent its output to {to}{again}{detail}");
     let mut fact = Fact {
         location: Some(to.topic.clone()),
+        request: Some(RequestType::Send(to.topic.clone())),
         is_problem: logged != Logged::Readable,
         ..Fact::new(batch.at, FactKind::Send, by, format!("{sent}, and {response}; {state}"))
     };
@@ -598,6 +615,7 @@ fn commits(history: &History, trace: &Trace, record: &Record) -> Vec<Fact> {
         let text = format!("{by} committed offset {offset} of {of}{group}{detail}, {effect}");
         Fact {
             location: Some(of.topic.clone()),
+            request: Some(RequestType::Commit),
             ..Fact::new(commit.at, FactKind::Commit, by, text)
         }
     };
@@ -659,6 +677,7 @@ pub(super) fn shorten(facts: &mut Vec<Fact>, limit: usize) {
         let gap = Fact {
             kind: FactKind::Lifecycle,
             location: None,
+            request: None,
             text,
             times: 1,
             ..omitted[0].clone()

@@ -399,6 +399,9 @@ pub struct Client {
     pub starts: BTreeMap<Partition, Start>,
     #[serde(skip)]
     pub refetches: BTreeMap<Partition, Refetches>,
+    /// The offsets in its latest commit requests, which need not have taken effect.
+    #[serde(skip)]
+    pub sent_offsets: BTreeMap<Partition, i64>,
     /// When it last sent each kind of request, and a fetch for each partition.
     pub last_requests: BTreeMap<Api, Instant>,
     pub last_fetches: BTreeMap<Partition, Instant>,

@@ -227,8 +227,12 @@ impl<'a> Recorder<'a> {
         } else if let Request::LeaveGroup(_) = &**request {
             history.add_event(*at, instance, EventKind::Left);
         } else if let Request::OffsetCommit(it) = &**request {
-            self.pending_commits
-                .insert(seen.id, commits(seen, &it.committer, &it.partitions, image));
+            let commits = commits(seen, &it.committer, &it.partitions, image);
+            client.sent_offsets.extend(commits.iter().map(|it| (it.of.clone(), it.offset)));
+            self.pending_commits.insert(seen.id, commits);
+        } else if let Request::TxnOffsetCommit(it) = &**request {
+            let commits = commits(seen, &it.committer, &it.partitions, image);
+            client.sent_offsets.extend(commits.into_iter().map(|it| (it.of, it.offset)));
         } else if let Request::Produce(produce) = &**request {
             self.produced.insert(seen.id, history.batches.len());
             self.add_batches(history, seen, produce, partitions);

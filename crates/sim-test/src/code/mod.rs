@@ -1,10 +1,11 @@
 //! Finds the lines of an application's log that belong to a failure, and the place in its code.
 //!
 //! `sources` finds the files that a line mentions in the user's project.
-//! `logged` picks the lines for one input, and `threads` reads a thread dump. A place always comes
-//! from what the application has printed. No source file is parsed.
+//! `logged` picks the lines for one input. `threads` reads the thread dump of a hang, and `sender`
+//! one that was taken at a request. A place always comes from what the application has printed.
 
 mod logged;
+mod sender;
 mod sources;
 #[cfg(test)]
 mod tests;
@@ -16,8 +17,9 @@ use seedlog_sim_judge::trial::Finished;
 use serde::{Deserialize, Serialize};
 
 pub use self::logged::{Logged, TrialLog};
-pub use self::sources::Sources;
-pub use self::threads::Threads;
+pub use self::sender::{Origin, Sender};
+pub use self::sources::{Excerpt, Sources};
+pub use self::threads::{Threads, starts_stack};
 use crate::logged_error::frames;
 
 /// A line of the user's project. Its path starts at the root of the repository.
@@ -31,6 +33,13 @@ impl Display for Place {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.file, self.line)
     }
+}
+
+/// What is known about the code of a finding, besides its log.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Code {
+    pub senders: Vec<Sender>,
+    pub excerpts: Vec<Excerpt>,
 }
 
 /// Where the handling of an input has failed.

@@ -8,10 +8,16 @@ use std::sync::OnceLock;
 use seedlog::collections::CollectTree as _;
 use seedlog_image::Image;
 use seedlog_sim_judge::trial::Note;
+use serde::{Deserialize, Serialize};
 
-use super::frames;
+use super::{Place, frames};
+use crate::secrets::{Secrets, hide_in_source};
 
 const MAX_ENTRIES: usize = 50_000;
+const MAX_FILE_BYTES: u64 = 4 << 20;
+/// An excerpt has this many lines before its place, and after it.
+const CONTEXT_LINES: u32 = 3;
+const MAX_LINE_BYTES: usize = 160;
 const DEPENDENCY_DIRECTORIES: [&str; 6] =
     ["node_modules", "site-packages", "dist-packages", "vendor", "venv", "target"];
 
@@ -22,9 +28,44 @@ fn may_have_own_files(directory: &str) -> bool {
         && !DEPENDENCY_DIRECTORIES.contains(&directory)
 }
 
+/// Returns whether a character can change how a terminal or a page shows other text.
+fn is_invisible(character: char) -> bool {
+    character.is_control() || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// The lines of source around a place.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Excerpt {
+    pub place: Place,
+    pub first_line: u32,
+    pub lines: Vec<String>,
+}
+
+impl Excerpt {
+    pub fn lines_from_place(&self) -> &[String] {
+        let index =
+            usize::try_from(self.place.line.checked_sub(self.first_line).unwrap_or(u32::MAX));
+        index.ok().and_then(|index| self.lines.get(index..)).unwrap_or_default()
+    }
+
+    /// Returns the line of the place, and those that its open parentheses continue in.
+    pub fn statement(&self) -> &[String] {
+        let lines = self.lines_from_place();
+        let mut open = 0;
+        let last = lines.iter().position(|line| {
+            open += line.matches('(').count();
+            open = open.saturating_sub(line.matches(')').count());
+            open == 0
+        });
+        last.map_or(lines, |last| &lines[..=last])
+    }
+}
+
 /// The repository of an application, or else its working directory.
 pub struct Sources {
     root: PathBuf,
+    /// The path from the root to the application's working directory.
+    application: PathBuf,
     /// The paths from the root. They are listed when a log first has only the end of one.
     files: OnceLock<Vec<PathBuf>>,
 }
@@ -33,7 +74,30 @@ impl Sources {
     pub fn new(directory: &Path) -> Sources {
         let directory = directory.canonicalize().unwrap_or_else(|_| directory.into());
         let root = directory.ancestors().find(|parent| parent.join(".git").exists());
-        Sources { root: root.unwrap_or(&directory).into(), files: OnceLock::new() }
+        let root = root.unwrap_or(&directory);
+        let application = directory.strip_prefix(root).unwrap_or(&directory).into();
+        Sources { root: root.into(), application, files: OnceLock::new() }
+    }
+
+    /// Returns the lines around a place, without their secrets and control characters.
+    pub fn excerpt(&self, place: &Place, secrets: &Secrets) -> Option<Excerpt> {
+        let path = self.root.join(&place.file).canonicalize().ok()?;
+        let size = fs::metadata(&path).ok().filter(fs::Metadata::is_file)?.len();
+        if !path.starts_with(&self.root) || size > MAX_FILE_BYTES {
+            return None;
+        }
+        let bytes = fs::read(path).ok()?;
+        let text = String::from_utf8_lossy(&bytes).replace("\r\n", "\n").replace('\r', "\n");
+        let first_line = place.line.saturating_sub(CONTEXT_LINES).max(1);
+        let lines = hide_in_source(text.trim_start_matches('\u{feff}'));
+        let lines = (1..=place.line.saturating_add(CONTEXT_LINES)).zip(lines);
+        let lines = lines.filter(|(number, _)| *number >= first_line).map(|(_, line)| {
+            let line = secrets.redact(line).shortened(MAX_LINE_BYTES);
+            line.trim_end().replace('\t', "    ").replace(is_invisible, "?")
+        });
+        let excerpt = Excerpt { place: place.clone(), first_line, lines: lines.collect() };
+        excerpt.lines_from_place().first()?;
+        Some(excerpt)
     }
 
     fn list(&self) -> Vec<PathBuf> {
@@ -70,8 +134,12 @@ impl Sources {
 
     fn only_file(&self, end: &Path) -> Option<PathBuf> {
         let files = self.files.get_or_init(|| self.list());
-        let mut matching = files.iter().filter(|file| file.ends_with(end));
-        matching.next().filter(|_| matching.next().is_none()).cloned()
+        let mut matching = Vec::from_iter(files.iter().filter(|file| file.ends_with(end)));
+        if matching.len() > 1 {
+            // Another service of the repository may have a file with the same name.
+            matching.retain(|file| file.starts_with(&self.application));
+        }
+        if let [only] = matching[..] { Some(only.clone()) } else { None }
     }
 
     /// Returns the only file of the project with the name and the content of one in an image.

@@ -1,12 +1,15 @@
 use std::path::Path;
 
 use seedlog::time::Instant;
+use seedlog_sim_judge::trial::RequestDump;
 
 use super::frames::in_text;
-use super::{Sources, TrialLog};
+use super::{Excerpt, Origin, Place, Sender, Sources, TrialLog};
 use crate::call::{Call, CallError, Failure};
+use crate::diagnosis::{RequestType, SentRequest};
 use crate::fixtures::Builder;
 use crate::plan::{Case, Position};
+use crate::secrets::Secrets;
 use crate::trial::{Finished, Job, Note};
 
 #[test]
@@ -51,6 +54,75 @@ fn a_place_needs_exactly_one_file_of_the_project() {
     });
     let found = Sources::new(&root.join("src")).mentioned_in(&log, &[]);
     assert_eq!(Vec::from_iter(found.into_values()), ["src/app.py"]);
+}
+
+#[test]
+fn an_excerpt_has_plain_text_without_secrets_from_inside_the_project() {
+    let workspace = crate::process::Workspace::new(|| false).unwrap();
+    let root = &workspace.directory.join("project");
+    std::fs::create_dir_all(root.join(".git")).unwrap();
+    let source =
+        b"\xef\xbb\xbfpassword = 'made-up'\r\n\tsend(\x1b[31m,\r\n  known-value)\r\ncaf\xe9";
+    std::fs::write(root.join("app.py"), source).unwrap();
+    std::fs::write(workspace.directory.join("outside"), source).unwrap();
+    std::os::unix::fs::symlink("../outside", root.join("link.py")).unwrap();
+    let secrets = Secrets::new(vec!["known-value".into()]);
+    let excerpt =
+        |file: &str, line| Sources::new(root).excerpt(&Place { file: file.into(), line }, &secrets);
+    let found = excerpt("app.py", 2).unwrap();
+    assert_eq!(found.lines, ["password = '***'", "    send(?[31m,", "  ***)", "caf\u{fffd}"]);
+    assert_eq!(found.statement(), &found.lines[1..3]);
+    assert!(excerpt("link.py", 2).or(excerpt("app.py", 5)).or(excerpt("app.py", 0)).is_none());
+}
+
+/// Returns the origin of a request in a dump. The project has one file, with this statement.
+fn origin(kind: Option<RequestType>, dump: &str, sender: Option<u32>, statement: &str) -> String {
+    let mut trial = with_failures(["UPDATE points"; 2], [dump, ""]);
+    let call = &trial.history.calls()[0];
+    let request = SentRequest::of_call(call);
+    let request = SentRequest { kind: kind.unwrap_or(request.kind), ..request };
+    trial.observations.dump = Some(RequestDump { at: call.at, by: call.by.clone(), sender });
+    trial.observations.sources.insert("/srv/app.py".into(), "app.py".into());
+    let signature = trial.history.observed.signatures.entry(request.by.process().into());
+    signature.or_default().libraries.insert("librdkafka".into(), "2.0".into());
+    let excerpt = |place: &Place| {
+        Some(Excerpt {
+            place: place.clone(),
+            first_line: place.line,
+            lines: vec![statement.into()],
+        })
+    };
+    match Sender::find(&trial, &request, &excerpt).map(|sender| sender.origin) {
+        Some(Origin::Project { place, .. }) => place.to_string(),
+        Some(Origin::Library(text)) => text,
+        None => String::new(),
+    }
+}
+
+#[test]
+fn of_several_threads_in_a_driver_only_the_known_sender_has_the_place() {
+    let dump = "\"one\" nid=0xa runnable\n at org.postgresql.Query.run(Query.java:1)\n \
+        at shop.Mails.read(Mails.java:7)\n\n\
+        \"two\" nid=11 runnable\n at org.postgresql.Query.run(Query.java:1)\n \
+        at shop.Mails.write(Mails.java:9)\n\n\
+        \"three\" nid=12 runnable\n at org.postgresql.Query.run(Query.java:1)\n \
+        at org.hibernate.engine.spi.ActionQueue.run(ActionQueue.java:1)";
+    assert_eq!(origin(None, dump, Some(10), ""), "Mails.java:7");
+    assert_eq!(origin(None, dump, Some(11), ""), "Mails.java:9");
+    assert!(origin(None, dump, Some(12), "").starts_with("Hibernate sends UPDATE points"));
+    assert_eq!(origin(None, dump, None, ""), "");
+}
+
+#[test]
+fn a_commit_needs_evidence_for_its_place_and_for_the_background() {
+    let dump = "Thread 0x1 (most recent call first):\n  File \"/srv/app.py\", line 4 in run";
+    let commit = |dump, statement| origin(Some(RequestType::Commit), dump, None, statement);
+    assert_eq!(commit(dump, "consumer.commit(asynchronous=False)"), "app.py:4");
+    assert!(commit(dump, "consumer.poll(1)").contains("enable.auto.commit"));
+    // It may be a database, and a dump may fail or have no frame of the project.
+    assert_eq!(commit(dump, "connection.commit()"), "");
+    assert_eq!(commit("", "consumer.poll(1)"), "");
+    assert_eq!(commit(&dump.replace("/srv", "/opt"), "consumer.poll(1)"), "");
 }
 
 fn fail(call: &mut Call) {

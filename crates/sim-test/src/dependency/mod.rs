@@ -45,7 +45,7 @@ use self::session::Endpoint;
 pub use self::stores::{PreparedStore, postgres_server, prepare_stores};
 pub use self::tables::TrialStores;
 use self::traffic::Traffic;
-pub use self::traffic::Usage;
+pub use self::traffic::{HeldCall, Usage};
 use crate::call::Protocol;
 use crate::cluster::Firing;
 use crate::event::EventKind;
@@ -53,7 +53,7 @@ use crate::fault::Fault;
 use crate::history::{History, Name, Observation};
 use crate::inputs::Inputs;
 use crate::instance::Instance;
-use crate::spec::{Backend, Service, Test};
+use crate::spec::{Backend, Inspection, Service, Test};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -169,6 +169,9 @@ impl Proxies {
             dependencies.push(Dependency::of_service(service, test, inputs));
         }
         let traffic = Arc::new(Traffic::new(clock, time_of));
+        if let Some(Inspection::Request { request, .. }) = &test.inspection {
+            traffic.lock().awaited = Some(request.clone());
+        }
         Proxies { dependencies, traffic, listeners: RefCell::default() }
     }
 
@@ -217,6 +220,10 @@ impl Proxies {
             }
         }
         addresses
+    }
+
+    pub fn held_call(&self) -> Option<HeldCall> {
+        self.traffic.lock().held.clone()
     }
 
     pub fn gate(&self) -> &CommitGate {

@@ -8,12 +8,13 @@ use seedlog_proxy::{
     Decision, ErrorKind, Header, Interceptor, Request, Response, Session, Statement,
     StatementDetails, StubResponse, Transaction, Verb,
 };
+use seedlog_scheduler::{Controller, controller};
 
 use super::request::{Classified, Classifier, Identity, Origin};
 use super::rules::{Message, ProxyAction};
 use super::safety::Unsafe;
 use super::tcp::Stream;
-use super::traffic::{Traffic, Usage};
+use super::traffic::{HeldCall, Traffic, Usage};
 use super::{ApiCall, bulk, fields};
 use crate::call::{Access, Call, CallError, Failure, Protocol};
 use crate::event::EventKind;
@@ -312,6 +313,23 @@ impl Connection {
         }
     }
 
+    /// Never returns if the trial ends with a thread dump at the current request.
+    fn hold_if_awaited(&self) {
+        let mut state = self.endpoint.traffic.lock();
+        let Some(awaited) = &state.awaited else { return };
+        if let Some(open) =
+            self.open[self.current..].iter().find(|it| awaited.is_repeated_by(&it.call))
+        {
+            let thread = controller().and_then(Controller::last_sender);
+            state.held = Some(HeldCall { by: open.call.by.clone(), thread });
+            state.awaited = None;
+            drop(state);
+            loop {
+                std::thread::park();
+            }
+        }
+    }
+
     fn apply_rules(&mut self, when: When, commits: bool) -> ProxyAction {
         let Endpoint { instance: Some(instance), classifier, traffic, .. } = &self.endpoint else {
             return ProxyAction::Deliver;
@@ -417,6 +435,7 @@ impl Session for Connection {
         for call in calls {
             self.add_call(call);
         }
+        self.hold_if_awaited();
         self.publish(self.current);
         let proxy_action = self.apply_rules(When::Before, commits);
         let may_lack_response = matches!(request, Request::Tcp(_))

@@ -12,6 +12,7 @@ use super::rules::Rules;
 use super::safety::Unsafe;
 pub use crate::call::Usage;
 use crate::call::{Call, Operation};
+use crate::diagnosis::SentRequest;
 use crate::event::{Event, EventKind};
 use crate::fault::CallPoint;
 use crate::history::{Fields, Name};
@@ -54,6 +55,13 @@ struct Subject {
     operation: Operation,
 }
 
+#[derive(Clone)]
+pub struct HeldCall {
+    pub by: Instance,
+    /// The thread that has sent it.
+    pub thread: Option<i32>,
+}
+
 #[derive(Default)]
 pub struct State {
     pub usage: BTreeMap<Name, Usage>,
@@ -69,6 +77,9 @@ pub struct State {
     pub points: BTreeMap<String, CallPoint>,
     /// The first statement that a proxy has refused.
     pub refusal: Option<Unsafe>,
+    /// The call at which the trial ends with a thread dump, and whether it has been sent.
+    pub awaited: Option<SentRequest>,
+    pub held: Option<HeldCall>,
     pub max_connections: usize,
     /// The events that the history does not have yet.
     pub events: Vec<Event>,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use seedlog::collections::CollectTree as _;
 use seedlog_isolation::{Container, Network};
 
-use super::{ProcessError, replace_file};
+use super::{Hooks, ProcessError, replace_file};
 use crate::secrets::VARIABLE_PREFIX;
 use crate::shell::{self, variable};
 use crate::spec::{Deployment, Test, Transport};
@@ -71,7 +71,6 @@ pub(super) const REGISTRY_VARIABLES: &[&str] = &[
 const PORT_OVERRIDES: &[&str] = &["SERVER_PORT", "QUARKUS_HTTP_PORT"];
 /// A private network cannot reach these proxies, and they would hide the names of the servers.
 const PROXY_VARIABLES: &[&str] = &["http_proxy", "https_proxy", "all_proxy", "grpc_proxy"];
-const NODE_OPTIONS: &str = "NODE_OPTIONS";
 
 /// The container of one command.
 #[derive(Clone)]
@@ -91,6 +90,7 @@ pub struct Parameters {
     pub network: Option<Arc<Network>>,
     pub image: Option<InImage>,
     pub cached_start: Option<CachedStart>,
+    pub hooks: Hooks,
     /// The placeholders and the variables for TLS.
     pub trust: seedlog_logins::Trust,
     /// `{bootstrap}`.
@@ -238,12 +238,17 @@ impl Parameters {
             command.env(name, text);
         }
         if let Some(start) = &self.cached_start {
-            let given = command.get_envs().find(|(name, _)| *name == NODE_OPTIONS);
-            let given = given.and_then(|(_, value)| Some(value?.to_string_lossy().into_owned()));
-            let own = given.or_else(|| inherited.get(NODE_OPTIONS).cloned());
+            let own = self.variable_of(command, "NODE_OPTIONS");
             command.envs(start.variables(&own.unwrap_or_default()));
         }
-        Ok(())
+        self.export_hooks(command)
+    }
+
+    /// Returns the value of a variable that a command would get.
+    pub(super) fn variable_of(&self, command: &Command, name: &str) -> Option<String> {
+        let given = command.get_envs().find(|(other, _)| *other == name);
+        let given = given.and_then(|(_, value)| Some(value?.to_string_lossy().into_owned()));
+        given.or_else(|| self.inherited().remove(name))
     }
 
     fn java_options(&self, inherited: &BTreeMap<String, String>) -> Result<String, ProcessError> {

@@ -11,6 +11,7 @@ mod environment;
 mod error;
 mod gate;
 mod group;
+mod hooks;
 mod input_errors;
 mod log;
 mod overlay;
@@ -50,6 +51,7 @@ use self::error::CommandFailure;
 pub use self::error::ProcessError;
 pub use self::gate::{Gate, real_clock};
 pub use self::group::Group;
+pub use self::hooks::{AgentPorts, Hooks};
 pub use self::input_errors::InputErrors;
 pub use self::log::Log;
 pub use self::policy::{Decision, KnownServers, Policy};
@@ -262,9 +264,6 @@ impl Workspace {
         command.stdin(Stdio::null()).env("PYTHONUNBUFFERED", "1");
         for name in SHELL_STATE.into_iter().chain([parent::LOG_VARIABLE]) {
             command.env_remove(name);
-        }
-        if test.dumps_threads {
-            dump::prepare(&mut command);
         }
         if let Some(parameters) = parameters {
             parameters.export(&mut command, test)?;

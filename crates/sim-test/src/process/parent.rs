@@ -14,6 +14,8 @@ use seedlog_sim_live::server::wall_clock;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::debugger::Packet;
+
 /// Names a directory that gets the system calls of each trial.
 pub const LOG_VARIABLE: &str = "SEEDLOG_SCHEDULER_LOG";
 pub const QUERY: u8 = b'?';
@@ -28,7 +30,12 @@ pub static START_TIME: OnceLock<Timestamp> = OnceLock::new();
 pub enum Query {
     TcpListener(u16),
     UnixListener(PathBuf),
-    Generator { number: usize, request: String },
+    Generator {
+        number: usize,
+        request: String,
+    },
+    /// What an instance has sent to the user's debugger.
+    Debugger(Vec<Packet>),
 }
 
 /// Returns the time near which a value counts as read from a clock. No trial moves it.

@@ -12,9 +12,10 @@ use seedlog_sim_run::run::Verdict;
 use super::{Problem, Recording};
 use crate::baseline::Baseline;
 use crate::claim::Kind;
+use crate::diagnosis::RequestType;
 use crate::history::{Check, Destination};
-
 use crate::rules::Rule;
+use crate::search::Finding;
 use crate::trial::{End, Finished};
 use crate::undecided::ReasonId;
 
@@ -69,6 +70,17 @@ fn each_recorded_test_keeps_its_model_its_verdict_and_its_cause() {
                 ["name", "role", "rule"].map(|key| choice[key].as_str().unwrap());
             lines.push(format!("{name}: {role} ({rule})"));
             untested.retain(|other| other.id() != rule);
+        }
+        for Finding { diagnosis, trial, .. } in case.recording.results(&|_, _| {}).unwrap().findings
+        {
+            let requests = diagnosis.decisive_requests(&trial.history).into_iter();
+            lines.extend(requests.map(|request| match request.kind {
+                RequestType::Commit => format!("decisive: the commit of {}", request.by),
+                RequestType::Send(topic) => {
+                    format!("decisive: the send of {} to {topic}", request.by)
+                }
+                RequestType::Call(operation) => format!("decisive: {operation} of {}", request.by),
+            }));
         }
         let snapshot = format!("{}\n\n{}", lines.join("\n"), outcome.text());
         settings.bind(|| insta::assert_snapshot!(case.name.as_str(), snapshot));

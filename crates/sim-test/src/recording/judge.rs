@@ -59,9 +59,11 @@ impl Judge<'_> {
         if let Some(failure) =
             failure.filter(|failure| !failure.diagnosis.is_skipped_by(&self.skipped))
         {
-            let found_after =
-                search.confirmations.first().map_or(search.time, |first| first.found_after);
-            results.findings.push(Finding::without_faults(failure, &runs, found_after));
+            let recorded = search.confirmations.first();
+            let found_after = recorded.map_or(search.time, |first| first.found_after);
+            let code = recorded.map(|first| first.code.clone()).unwrap_or_default();
+            let finding = Finding::without_faults(failure, &runs, found_after);
+            results.findings.push(Finding { code, ..finding });
         } else if let Some(source) = &search.source {
             let [one, other] = source.runs.map(|id| {
                 runs.iter().find(|run| {
@@ -125,6 +127,7 @@ impl Judge<'_> {
             found_after,
             waited,
             threads,
+            code,
             container_cause,
         } = confirmation.clone();
         let mut failures = Vec::new();
@@ -149,6 +152,7 @@ impl Judge<'_> {
             waited,
             measurement,
             threads,
+            code,
         }))
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::clock::ClockKind;
-use crate::code::Threads;
+use crate::code::{Code, Threads};
 use crate::coverage::{Entry, Example};
 use crate::diagnosis::Cause;
 use crate::fault::Fault;
@@ -40,6 +40,8 @@ pub struct Confirmation {
     pub waited: Duration,
     #[serde(default)]
     pub threads: Threads,
+    #[serde(default)]
+    pub code: Code,
     /// The cause that further reruns have shown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container_cause: Option<Cause>,
@@ -56,6 +58,7 @@ impl Confirmation {
             found_after: finding.found_after,
             waited: finding.waited,
             threads: finding.threads.clone(),
+            code: finding.code.clone(),
             container_cause: Some(finding.diagnosis.cause)
                 .filter(|cause| Cause::OF_CONTAINERS.contains(cause)),
         }

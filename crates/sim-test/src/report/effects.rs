@@ -1,5 +1,6 @@
 //! Shows what the inputs of a run without faults have caused.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::ops::Range;
 
@@ -17,6 +18,7 @@ use crate::call::{Access, Call, CallError, Protocol};
 use crate::code::TrialLog;
 use crate::history::{Destination, EventKind, History, Trace};
 use crate::inputs::{Inputs, token};
+use crate::logged_error::without_numbers;
 use crate::obstacle::Obstacle;
 use crate::spec::Test;
 use crate::trial::{End, Finished, Note};
@@ -150,11 +152,11 @@ fn rows_of(test: &Test, mut effects: Vec<Effect>) -> Vec<Row> {
     rows
 }
 
-fn printable(test: &Test, value: &[u8]) -> String {
+pub fn printable(test: &Test, value: &[u8], max_length: usize) -> String {
     match str::from_utf8(value).ok().filter(|text| !text.contains(char::is_control)) {
         Some(text) => {
             let text = test.redact(text);
-            let end = text.floor_char_boundary(MAX_VALUE_LENGTH);
+            let end = text.floor_char_boundary(max_length);
             format!("{}{}", &text[..end], if end < text.len() { "..." } else { "" })
         }
         None => counted(super::number(value.len()), "byte"),
@@ -216,7 +218,8 @@ impl RuleRows {
                 "problem",
                 format!("the invariant {:?} does not hold{when}", invariant.name),
             ));
-            rows.problems.extend(super::invariants::bad_rows(bad));
+            let (label, lines) = super::invariants::bad_rows(bad);
+            rows.problems.extend(lines.lines().map(|line| (label, line.into())));
             rows.problems.push(("fix", fix));
             rows.explain_end = matches!(
                 &trial.end,
@@ -270,7 +273,7 @@ impl Effects {
             shown.push(InputEffects {
                 token: token(input),
                 origin: test.redact(&trace.partition.topic),
-                value: printable(test, &inputs.text(input)),
+                value: printable(test, &inputs.text(input), MAX_VALUE_LENGTH),
                 rows: rows_of(test, effects),
             });
         }
@@ -306,13 +309,21 @@ impl Effects {
     #[must_use]
     pub fn text(&self) -> String {
         let mut text = String::new();
+        let mut errors = BTreeSet::new();
         for InputEffects { token, origin, value, rows } in &self.inputs {
+            let mut rows = rows.clone();
+            for (_, error) in rows.iter_mut().filter(|(label, _)| *label == "error") {
+                if !errors.insert(without_numbers(error)) && error.len() > MAX_VALUE_LENGTH {
+                    error.truncate(error.floor_char_boundary(MAX_VALUE_LENGTH / 2));
+                    error.push_str("... (as above)");
+                }
+            }
             let _ = writeln!(
                 text,
                 "{}",
                 format!("input {token} in {origin}: {value}").trim_end_matches([':', ' '])
             );
-            text.extend(rows_text(rows).lines().map(|line| format!("  {line}\n")));
+            text.extend(rows_text(&rows).lines().map(|line| format!("  {line}\n")));
             text.push('\n');
         }
         text + &rows_text(&self.rows)

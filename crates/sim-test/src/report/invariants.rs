@@ -9,9 +9,12 @@ use crate::invariant::{Condition, Invariant};
 use crate::search::Results;
 use crate::untested::{copies_in_one_partition, mistakes_in, still_missing};
 
-pub fn bad_rows(rows: &BadRows) -> Vec<Row> {
-    let more = rows.has_more.then(|| "and more".into());
-    rows.rows.iter().cloned().chain(more).map(|text| ("row", text)).collect()
+const MAX_SHOWN_ROWS: usize = 3;
+
+pub fn bad_rows(BadRows { rows, has_more, .. }: &BadRows) -> Row {
+    let more = (*has_more || rows.len() > MAX_SHOWN_ROWS).then_some("and more");
+    let lines = rows.iter().take(MAX_SHOWN_ROWS).map(String::as_str).chain(more);
+    ("row", Vec::from_iter(lines).join("\n"))
 }
 
 pub fn rows(results: &Results) -> Vec<Row> {

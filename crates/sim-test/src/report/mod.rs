@@ -29,7 +29,6 @@ use seedlog_sim_run::run::{Verdict, shell_word};
 use serde_json::{Map, Value, json};
 
 use crate::claim::Kind;
-use crate::code::Place;
 use crate::conclusion::Pass;
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, framework_name, outline};
@@ -44,9 +43,9 @@ use crate::trial::{End, Finished, Note};
 use crate::undecided::ReasonId;
 use crate::verdict::{Violation, proposed_one_of};
 pub use classes::ClassTable;
-use code::CodeReport;
+use code::{CodeReport, Lead};
 use conclusion::{Conclusion, help};
-pub use effects::Effects;
+pub use effects::{Effects, printable};
 pub use rows::{describe_baseline, describe_requests, describe_rounds};
 pub use settings::Settings;
 pub use shards::{MergedShards, ShardError, ShardResult, merge_shards};
@@ -57,7 +56,8 @@ const MIN_LABEL_WIDTH: usize = 8;
 const COUNTS: &str =
     "the first line counts one trial; the table has the most of any fault in any trial";
 
-const MORE: &str = "the search stopped at its first bug; --keep-going lists the distinct ones";
+const MORE: &str = "the search stopped at its first bug; --keep-going lists the distinct ones, and \
+    --verbose what was tested";
 
 /// A label and its text.
 type Row = (&'static str, String);
@@ -121,6 +121,8 @@ pub struct Outcome {
     reason: Option<ReasonId>,
     /// The word before the summary.
     label: &'static str,
+    /// The number of rows that come before the timeline.
+    leading_rows: usize,
     /// The number of rows that are about the trial.
     trial_rows: usize,
     /// The number of those that come before its files.
@@ -129,7 +131,9 @@ pub struct Outcome {
     shows_trial: bool,
     facts: Vec<Fact>,
     finding: Option<Finding>,
-    place: Option<Place>,
+    leads: Vec<Lead>,
+    /// The stacks of those leads, for the log file.
+    stacks: Vec<Note>,
     /// The table for a test file that accepts the finding.
     entry: Option<String>,
     /// The name of the invariant that the finding violates.
@@ -144,6 +148,8 @@ pub struct Outcome {
     pub(crate) replay_path: Option<String>,
     pub(crate) log_path: Option<String>,
     totals: Totals,
+    /// Whether its text has the table of classes. A search that stops at a bug has tested few.
+    shows_classes: bool,
 }
 
 impl Outcome {
@@ -160,12 +166,14 @@ impl Outcome {
             further: Vec::new(),
             reason: conclusion.reason(),
             label: verdict.name(),
+            leading_rows: 0,
             trial_rows: 0,
             advice_rows: 0,
             shows_trial: false,
             facts: Vec::new(),
             finding: None,
-            place: None,
+            leads: Vec::new(),
+            stacks: Vec::new(),
             entry: None,
             invariant: None,
             name: test.name.clone(),
@@ -177,6 +185,7 @@ impl Outcome {
             replay_path: None,
             log_path: None,
             totals: Totals::default(),
+            shows_classes: true,
         }
     }
 
@@ -205,7 +214,7 @@ impl Outcome {
 
     fn of_finding(test: &Settings, finding: &Finding) -> Outcome {
         let Finding { diagnosis, trial, faults, reruns, .. } = finding;
-        let Diagnosis { violation, summary, cause, software, library, .. } = diagnosis;
+        let Diagnosis { violation, summary, cause, software, .. } = diagnosis;
         let code = CodeReport::new(finding);
         let Reruns { count, reproduced, without_result, .. } = *reruns;
         let mut summary = match count {
@@ -232,44 +241,30 @@ impl Outcome {
             race.map_or(faults, std::slice::from_ref),
             code.timeline,
         );
-        outcome.place = code.place;
+        outcome.leads = code.leads;
+        outcome.stacks = code.notes;
+        outcome.rows.push(("cause", diagnosis.explanation.clone()));
         outcome.rows.extend(code.rows);
+        outcome.rows.extend(describe_culprit(diagnosis).map(|text| ("culprit", text)));
+        if let Some(issue) = KnownIssue::find(*software, *cause) {
+            outcome.rows.push(("known", issue.text()));
+        }
+        outcome.rows.push(("fix", diagnosis.fix.clone()));
+        outcome.leading_rows = outcome.rows.len();
         if !test.output_files.is_empty() {
             let files = test.output_files.join(", ");
             outcome
                 .rows
                 .push(("sink", format!("{files}; if that is no output, pass --ignore-file")));
         }
-        let library = library.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
         outcome.rows.extend(
-            diagnosis
-                .bad_rows
-                .iter()
-                .filter(|rows| rows.rows.len() > 1)
-                .flat_map(invariants::bad_rows),
+            diagnosis.bad_rows.iter().filter(|rows| rows.rows.len() > 1).map(invariants::bad_rows),
         );
         if let Violation::Invariant(index) = violation {
             outcome.invariant = test.invariants.get(*index).cloned();
         }
-        outcome.rows.extend(diagnosis.interleaving.iter().flat_map(race::rows));
+        outcome.rows.extend(diagnosis.interleaving.iter().map(race::row));
         outcome.rows.extend(clock::timing(finding));
-        outcome.rows.push(("cause", diagnosis.explanation.clone()));
-        outcome.rows.extend(diagnosis.culprit.map(|culprit| {
-            let text = match culprit {
-                Culprit::Application => "the application, or the framework that it uses".into(),
-                Culprit::Settings => "the application's settings".into(),
-                Culprit::ClientLibrary => format!("the client library{library}"),
-                Culprit::ApplicationOrClient => {
-                    let framework = framework_name(*software).unwrap_or("a framework that it uses");
-                    format!("the application, {framework}, or its client library{library}")
-                }
-            };
-            ("culprit", text)
-        }));
-        if let Some(issue) = KnownIssue::find(*software, *cause) {
-            outcome.rows.push(("known", issue.text()));
-        }
-        outcome.rows.push(("fix", diagnosis.fix.clone()));
         outcome.rows.push(help(cause.id()));
         outcome.rows.extend(outcome.reason.map(|reason| help(reason.name())));
         outcome.advice_rows = outcome.rows.len();
@@ -426,6 +421,7 @@ impl Outcome {
         outcome.further.extend(findings.iter().skip(1).map(|it| Outcome::of_finding(test, it)));
         if results.has_plan && outcome.verdict == Verdict::Violated && !test.keep_going {
             outcome.rows.push(("more", MORE.into()));
+            outcome.shows_classes = false;
         }
         if findings.is_empty() || test.keep_going {
             let others = undecided.iter().skip(usize::from(findings.is_empty()));
@@ -469,8 +465,16 @@ impl Outcome {
 
     /// Adds the files that were written for its trial.
     pub fn set_files(&mut self, replay: &str, log: Option<&str>) {
-        let rerun = format!("sim test --replay {}{}", shell_word(replay), self.rerun_options);
-        let mut rows = vec![("rerun", rerun)];
+        let command = |flag: &str| {
+            format!("sim test --replay {}{flag}{}", shell_word(replay), self.rerun_options)
+        };
+        let mut rows = vec![("rerun", command(""))];
+        rows.extend(
+            self.finding
+                .iter()
+                .any(Finding::can_be_debugged)
+                .then(|| ("debug", command(" --debug"))),
+        );
         rows.extend(log.map(|path| ("log", path.into())));
         self.trial_rows += rows.len();
         self.rows.splice(self.advice_rows..self.advice_rows, rows);
@@ -496,7 +500,7 @@ impl Outcome {
     /// Returns the timeline and the application's output, in the order of their times.
     #[must_use]
     pub fn timeline(&self) -> Vec<&Note> {
-        let mut all: Vec<&Note> = self.steps.iter().chain(&self.log).collect();
+        let mut all: Vec<&Note> = self.steps.iter().chain(&self.log).chain(&self.stacks).collect();
         all.compact_sort_by_key(|note| note.at);
         all
     }
@@ -504,10 +508,19 @@ impl Outcome {
     /// Returns the verdict, the timeline and the rows of its trial.
     fn trial_text(&self) -> String {
         let mut text = format!("{}: {}\n", self.label, self.summary);
+        let separator = if self.leading_rows > 0 { "\n" } else { "" };
+        text += &rows_text(&self.rows[..self.leading_rows]);
+        text += separator;
         for (number, note) in (1..).zip(&self.steps).filter(|_| self.verdict != Verdict::Held) {
             let _ = writeln!(text, "  {number}. {}", note.message);
         }
-        text + &rows_text(&self.rows[..self.trial_rows])
+        text += if self.steps.is_empty() { "" } else { separator };
+        text + &rows_text(&self.rows[self.leading_rows..self.trial_rows])
+    }
+
+    /// Adds the table of classes to the text of a search that has stopped at its first bug.
+    pub const fn show_classes(&mut self) {
+        self.shows_classes = true;
     }
 
     #[must_use]
@@ -518,7 +531,7 @@ impl Outcome {
         for finding in &findings {
             let _ = write!(text, "\n{}", finding.trial_text());
         }
-        let table = self.totals.classes.text();
+        let table = if self.shows_classes { self.totals.classes.text() } else { String::new() };
         if !table.is_empty() {
             let _ = writeln!(text, "\n{table}");
         } else if !findings.is_empty() {
@@ -565,7 +578,9 @@ impl Outcome {
             };
             json.extend(object(json!({
                 "kind": kind, "count": count,
-                "invariant": self.invariant, "place": self.place, "accept": self.entry,
+                "invariant": self.invariant, "accept": self.entry,
+                "place": self.leads.iter().find_map(|lead| lead.place.as_ref()),
+                "places": self.leads.iter().map(Lead::json).collect::<Value>(),
                 "rows": diagnosis.bad_rows.as_ref().map(|bad| &bad.rows), "cause": cause.id(),
                 "explanation": diagnosis.explanation, "class": Class::of(faults),
                 "fix": diagnosis.fix, "culprit": diagnosis.culprit.map(Culprit::key),
@@ -597,14 +612,30 @@ impl Outcome {
 impl Redact for Outcome {
     fn hide(&mut self, secrets: &Secrets) {
         self.summary.hide(secrets);
-        self.steps.iter_mut().chain(&mut self.log).for_each(|note| note.message.hide(secrets));
+        let notes = self.steps.iter_mut().chain(&mut self.log).chain(&mut self.stacks);
+        notes.for_each(|note| note.message.hide(secrets));
         self.rows.iter_mut().for_each(|(_, text)| text.hide(secrets));
         self.further.iter_mut().for_each(|outcome| outcome.hide(secrets));
+        self.leads.iter_mut().for_each(|lead| lead.hide(secrets));
         self.facts.iter_mut().for_each(|fact| fact.text.hide(secrets));
         self.inputs.iter_mut().for_each(|origin| origin.hide(secrets));
         self.finding.iter_mut().for_each(|finding| finding.diagnosis.fix.hide(secrets));
         self.totals.json.values_mut().for_each(|value| value.hide(secrets));
         self.totals.grid.hide(secrets);
+    }
+}
+
+/// Says where to look, unless the traffic shows no more than that it is the application.
+fn describe_culprit(Diagnosis { culprit, software, library, .. }: &Diagnosis) -> Option<String> {
+    let library = library.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
+    match (*culprit)? {
+        Culprit::Application => None,
+        Culprit::Settings => Some("the application's settings".into()),
+        Culprit::ClientLibrary => Some(format!("the client library{library}")),
+        Culprit::ApplicationOrClient => {
+            let framework = framework_name(*software).unwrap_or("a framework that it uses");
+            Some(format!("the application, {framework}, or its client library{library}"))
+        }
     }
 }
 
@@ -632,6 +663,7 @@ fn rows_text(rows: &[Row]) -> String {
     let width = rows.iter().map(|(label, _)| label.len() + 1).fold(MIN_LABEL_WIDTH, usize::max);
     let lines = rows.iter().map(|(label, text)| {
         let colon = if label.is_empty() { "" } else { ":" };
+        let text = text.replace('\n', &format!("\n{:width$} ", ""));
         format!("{:<width$} {text}\n", format!("{label}{colon}"))
     });
     lines.collect()

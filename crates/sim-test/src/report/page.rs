@@ -4,10 +4,12 @@ use seedlog::collections::CompactSort as _;
 use seedlog::time::{Instant, millis};
 use serde_json::{Value, json};
 
+use super::code::{Lead, PLACE};
+use super::race::RACE;
 use super::rows::describe_case;
 use super::{Outcome, Row};
 use crate::coverage::{Entry, Status};
-use crate::diagnosis::{Fact, FactKind};
+use crate::diagnosis::{Fact, FactKind, RequestType, SentRequest};
 use crate::fault::Class;
 use crate::inputs::token;
 use crate::search::Results;
@@ -47,21 +49,62 @@ pub fn grid(results: &Results) -> Value {
     results.coverage.planned().filter_map(cell).collect()
 }
 
-fn event(fact: &Fact) -> Value {
-    let instance = fact.instance.as_deref().map(String::from);
-    let destination = fact.location.as_deref().map(String::from);
-    let (lane, to) = match fact.kind {
-        FactKind::Fetch => (destination, instance),
-        FactKind::Send | FactKind::Commit => (instance, destination),
-        FactKind::Write | FactKind::Fault | FactKind::Lifecycle => (instance.or(destination), None),
-    };
-    json!({
-        "at_ms": time(fact.at), "lane": lane, "to": to, "kind": <&str>::from(fact.kind),
-        "is_problem": fact.is_problem, "text": fact.line(),
-    })
-}
-
 impl Outcome {
+    /// Returns the index of the lead for the request of a fact. Another request of the same type may
+    /// come from other code.
+    fn lead_of(&self, fact: &Fact) -> Option<usize> {
+        self.leads.iter().position(|lead| {
+            lead.request.as_ref().is_some_and(|SentRequest { at, by, kind, .. }| {
+                let same = self.facts.iter().filter(|other| {
+                    other.instance.as_ref() == Some(by) && other.request.as_ref() == Some(kind)
+                });
+                // A fact may have the time of the response.
+                let mut later = same.filter(|other| other.at >= *at);
+                later.next().is_some_and(|first| std::ptr::eq(first, fact))
+            })
+        })
+    }
+
+    fn event(&self, fact: &Fact) -> Value {
+        let instance = fact.instance.as_deref().map(String::from);
+        let destination = fact.location.as_deref().map(String::from);
+        let operation = if let Some(RequestType::Call(operation)) = &fact.request {
+            Some(operation)
+        } else {
+            None
+        };
+        let (lane, to) = match fact.kind {
+            FactKind::Fetch if operation.is_none() => (destination, instance),
+            FactKind::Fetch | FactKind::Send | FactKind::Commit => (instance, destination),
+            FactKind::Write | FactKind::Fault | FactKind::Lifecycle | FactKind::SessionEnd => {
+                (instance.or(destination), None)
+            }
+        };
+        let kind = <&str>::from(fact.kind);
+        let is_commit = fact.kind == FactKind::Commit;
+        let label = match operation {
+            Some(_) if is_commit && fact.is_problem => "ROLLBACK",
+            Some(_) if is_commit => "COMMIT",
+            Some(operation) => &operation.verb,
+            None => kind,
+        };
+        json!({
+            "at_ms": time(fact.at), "lane": lane, "to": to, "kind": kind, "label": label,
+            "is_problem": fact.is_problem, "text": fact.line(), "place": self.lead_of(fact),
+        })
+    }
+
+    fn race(&self) -> Option<Value> {
+        let race = self.finding.as_ref()?.diagnosis.interleaving.as_ref()?;
+        let requests = race.requests.iter().map(|request| {
+            let is_its_lead =
+                |lead: &Lead| lead.request.is_some() && lead.request == request.request;
+            let place = self.leads.iter().position(is_its_lead);
+            json!({ "handler": request.handler, "text": request.text, "place": place })
+        });
+        Some(json!({ "handlers": race.handlers, "requests": requests.collect::<Value>() }))
+    }
+
     fn lanes(&self) -> Vec<Value> {
         let mut lanes: Vec<Value> =
             self.inputs.iter().map(|name| json!({ "name": name, "kind": "input" })).collect();
@@ -111,10 +154,14 @@ impl Outcome {
             |it| json!({ "at_ms": time(it.at), "instance": &*it.process, "text": it.message }),
         );
         let input = self.finding.as_ref().and_then(|finding| finding.diagnosis.input);
+        // The page draws these itself.
+        let mut own_rows = self.rows[..self.trial_rows].to_vec();
+        own_rows.retain(|(label, _)| ![PLACE, RACE].contains(label));
         json!({
-            "title": self.summary, "rows": rows(&self.rows[..self.trial_rows]),
+            "title": self.summary, "rows": rows(&own_rows), "race": self.race(),
+            "places": self.leads.iter().map(Lead::json).collect::<Value>(),
             "record": input.map(|input| format!("input {}", token(input))), "lanes": self.lanes(),
-            "events": self.facts.iter().map(event).collect::<Value>(),
+            "events": self.facts.iter().map(|fact| self.event(fact)).collect::<Value>(),
             "log": log.collect::<Value>(),
         })
     }

@@ -3,8 +3,10 @@
 use super::Row;
 use crate::diagnosis::Interleaving;
 
-/// Returns a row with the names of the handlers, and one without a label for each request.
-pub fn rows(Interleaving { handlers, requests, .. }: &Interleaving) -> Vec<Row> {
+pub const RACE: &str = "race";
+
+/// Returns a row with a line for the names of the handlers, and one for each request.
+pub fn row(Interleaving { handlers, requests, .. }: &Interleaving) -> Row {
     let mut cells = vec![[&*handlers[0], &*handlers[1]]];
     for request in requests {
         let mut line = ["", ""];
@@ -13,6 +15,6 @@ pub fn rows(Interleaving { handlers, requests, .. }: &Interleaving) -> Vec<Row> 
     }
     let width = cells.iter().map(|[left, _]| left.chars().count()).max().unwrap_or(0);
     let lines =
-        cells.iter().map(|[left, right]| format!("{left:width$} | {right}").trim_end().into());
-    ["race"].into_iter().chain(std::iter::repeat("")).zip(lines).collect()
+        cells.iter().map(|[left, right]| format!("{left:width$} | {right}").trim_end().to_owned());
+    (RACE, Vec::from_iter(lines).join("\n"))
 }

@@ -54,6 +54,10 @@ pub enum SearchError {
     NoRecordedTrial,
     #[error("--exact needs the simulated clock; remove --clock real")]
     ExactOnRealClock,
+    #[error("--debug stops the simulated clock at a breakpoint, so it needs --clock simulated")]
+    DebugOnRealClock,
+    #[error("--debug: cannot listen on the loopback interface: {0}")]
+    DebugPort(std::io::Error),
     #[error(
         "--kafka: topics are not discovered on a real cluster; name them with --input and \
          --output, or run the test without --kafka to see them"

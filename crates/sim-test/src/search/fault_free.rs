@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::normal::shared_files;
 use super::{Finding, Measurement, Reruns, Search, SearchError};
 use crate::baseline::Baseline;
-use crate::code::Threads;
+use crate::code::{Code, Threads};
 use crate::fault_free::{self, Failure};
 use crate::history::Control;
 use crate::process::lock;
@@ -37,6 +37,7 @@ impl Finding {
             found_after,
             measurement: Measurement::default(),
             threads: Threads::default(),
+            code: Code::default(),
         }
     }
 }

@@ -208,6 +208,8 @@ fn run_on_cluster(
         return Err(SearchError::NoRecordedTrial);
     } else if test.options.exact && test.options.clock == Some(ClockKind::Real) {
         return Err(SearchError::ExactOnRealClock);
+    } else if test.debugger.is_some() && test.options.clock == Some(ClockKind::Real) {
+        return Err(SearchError::DebugOnRealClock);
     }
     let mode = Mode { skipped, replayed, kafka: None, records: keeps_cluster, secrets };
     let Some(options) = &test.kafka else { return run(test, mode, console) };
@@ -523,6 +525,11 @@ fn run_phases(
         let search = Search { context, jobs, ..search };
         search.inject_faults(&baseline, replayed, &mut attempt.results)?;
         attempt.results.baseline = Some(baseline);
+    }
+    let context = &Context { inputs: &attempt.inputs, ..*context };
+    let Results { baseline, findings, .. } = &mut attempt.results;
+    for finding in findings {
+        Search { context, jobs: attempt.jobs, ..search }.inspect(baseline.as_ref(), finding)?;
     }
     attempt.results.clock = context.clock;
     attempt.results.topics_seen = lock(&search.monitor.topics).clone();

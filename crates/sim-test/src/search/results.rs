@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use seedlog_sim_judge::trial::Runtime;
 use serde::{Deserialize, Serialize};
 
 use super::accept::Matches;
 use super::{Measurement, Suspect, Times};
 use crate::baseline::Baseline;
 use crate::clock::ClockKind;
-use crate::code::Threads;
+use crate::code::{Code, Threads};
 use crate::conclusion::{NoPass, Pass, Required, TestRecord, Undecided};
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::Diagnosis;
@@ -68,6 +69,14 @@ pub struct Finding {
     pub waited: Duration,
     pub measurement: Measurement,
     pub threads: Threads,
+    pub code: Code,
+}
+
+impl Finding {
+    /// Returns whether one of its processes has a runtime that `--debug` supports.
+    pub fn can_be_debugged(&self) -> bool {
+        self.trial.observations.runtimes.values().flatten().any(|runtime| *runtime != Runtime::Go)
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]

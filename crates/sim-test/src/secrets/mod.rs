@@ -7,6 +7,7 @@ mod command;
 mod detector;
 mod names;
 mod passwords;
+mod source;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -27,6 +28,7 @@ use crate::text::is_listed;
 use self::names::{Sensitivity, is_public_value};
 pub use self::names::{names_certain_secret, names_secret};
 pub use self::passwords::UnreadableFile;
+pub use self::source::hide_in_source;
 use self::text::Source;
 
 /// What is shown instead of a secret.

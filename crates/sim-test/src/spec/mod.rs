@@ -15,6 +15,7 @@ mod fixtures;
 mod format;
 mod hosts;
 mod images;
+mod inspection;
 mod invariants;
 mod judging;
 mod liveness;
@@ -57,6 +58,7 @@ use self::format::TopicFile;
 pub use self::format::{Format, Framing, Transport};
 pub use self::hosts::{Host, HostTarget};
 pub use self::images::{Deployment, ImageError};
+pub use self::inspection::Inspection;
 pub use self::invariants::Query;
 pub use self::liveness::Liveness;
 use self::name::{is_name, name_of};
@@ -72,6 +74,7 @@ pub use self::trial::RecordedTrial;
 use crate::claim::{Claim, Kind};
 use crate::code::Sources;
 use crate::coverage::Extent;
+use crate::debugger::Debugger;
 use crate::diagnosis::Cause;
 use crate::fault::Class;
 use crate::history::Destination;
@@ -200,8 +203,9 @@ pub struct Test {
     pub(crate) repeats_loss: bool,
     /// It is chosen at its first use.
     start_time: Arc<OnceLock<Duration>>,
-    /// Whether a trial ends at a hang, with a dump of the application's threads.
-    pub(crate) dumps_threads: bool,
+    pub(crate) inspection: Option<Inspection>,
+    /// With one, every instance has a debug agent.
+    pub(crate) debugger: Option<Arc<Debugger>>,
     pub(crate) sources: Arc<Sources>,
     /// Whether the cluster keeps acknowledged records when a broker crashes.
     pub is_replicated: bool,
@@ -482,7 +486,8 @@ impl Test {
             directory,
             sources: Arc::new(Sources::new(&application_directory)),
             application_directory,
-            dumps_threads: false,
+            inspection: None,
+            debugger: None,
             has_file: path.is_some(),
             has_other_command: runs_here,
             kafka: None,

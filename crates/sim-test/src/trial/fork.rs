@@ -27,6 +27,7 @@ use crate::inputs::generate;
 use crate::process::parent::{self, LOG_VARIABLE, QUERY, Query, REPORT, frame, read_frame};
 use crate::process::{Peer, lock, port, tcp_listener, unix_listener};
 use crate::queries::Columns;
+use crate::spec::Test;
 use crate::transcript::Transcript;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -83,12 +84,15 @@ fn merge_columns(known: &mut Columns, new: Columns) {
     }
 }
 
-fn answer(query: Query) -> Vec<u8> {
+fn answer(test: &Test, query: Query) -> Vec<u8> {
     match query {
         Query::TcpListener(port) => frame(&tcp_listener(port)),
         Query::UnixListener(path) => frame(&unix_listener(&path)),
         Query::Generator { number, request } => {
             frame(&generate(number, request).map_err(|error| error.to_string()))
+        }
+        Query::Debugger(sent) => {
+            frame(&test.debugger.as_ref().and_then(|debugger| debugger.exchange(&sent)))
         }
     }
 }
@@ -265,7 +269,7 @@ impl Fork<'_> {
             channel.set_read_timeout(None)?;
             let mut response = frame(&());
             if kind == [QUERY] {
-                response = answer(read_frame(channel)?);
+                response = answer(self.context.test, read_frame(channel)?);
             } else {
                 match read_frame(channel)? {
                     Report::NextJob(state) => {

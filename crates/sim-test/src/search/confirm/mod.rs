@@ -2,8 +2,10 @@
 
 mod container;
 mod control;
+mod debug;
 mod exact;
 mod first;
+mod inspect;
 mod load;
 mod race;
 mod replay;
@@ -29,7 +31,7 @@ use super::{Fallback, Finding, Reruns, Search, SearchError, lock};
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::clock::{ClockKind, Conditions};
-use crate::code::Threads;
+use crate::code::{Code, Threads};
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Cause, Diagnosis};
 use crate::fault::{Action, Fault, InputState, Target, When, describe_all};
@@ -638,6 +640,7 @@ fn finding(Attempt { faults, reruns, mut failures }: Attempt, found_after: Durat
         found_after,
         measurement,
         threads: Threads::default(),
+        code: Code::default(),
     }
 }
 

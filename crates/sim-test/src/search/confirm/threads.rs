@@ -1,11 +1,14 @@
 //! Repeats a hang to dump the application's threads. That ends most processes, so it needs a trial
 //! of its own.
 
+use seedlog_sim_judge::trial::Runtime;
+
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::code::Threads;
 use crate::diagnosis::Cause;
 use crate::search::{Finding, Search, SearchError};
+use crate::spec::Inspection;
 use crate::trial::Note;
 use crate::verdict::Violation;
 
@@ -21,12 +24,13 @@ impl Search<'_> {
             || diagnosis.cause != Cause::Hang
             || reruns.reproduced == 0
             || !trial.history.clock.is_simulated()
-            || !trial.observations.can_dump_threads
+            || self.context.test.debugger.is_some()
+            || trial.observations.runtimes.values().flatten().all(|it| *it == Runtime::Node)
         {
             return Ok(());
         }
         let mut test = self.context.test.clone();
-        test.dumps_threads = true;
+        test.inspection = Some(Inspection::Hang);
         let rerun = self
             .with_test(&test, |search| search.run_again(baseline, trial, "taking a thread dump"))?;
         if let Some(rerun) = rerun {

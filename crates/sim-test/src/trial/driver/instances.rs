@@ -11,6 +11,7 @@ use seedlog::collections::CollectTree as _;
 use seedlog_clock::Clock;
 use seedlog_isolation::Network;
 use seedlog_scheduler::{Controller, controller};
+use seedlog_sim_judge::trial::Runtime;
 
 use super::Context;
 use super::containers::Containers;
@@ -22,8 +23,11 @@ use crate::files::{self, Root};
 use crate::history::{ErrorCounts, History, WrittenFile};
 use crate::instance::Instance;
 use crate::process::parent::is_private_path;
-use crate::process::{Client, Gate, Group, InputErrors, Log, Parameters, lock, port};
-use crate::trial::error::{Fatal, Stall};
+use crate::process::{
+    AgentPorts, Client, Gate, Group, Hooks, InputErrors, Log, Parameters, ProcessError, lock, port,
+};
+use crate::spec::Inspection;
+use crate::trial::error::Fatal;
 use crate::trial::machine::{Event, Port, Probe};
 use crate::trial::record::{Note, Observations};
 
@@ -32,7 +36,6 @@ const OBSERVATION_INTERVAL: Duration = Duration::from_millis(100);
 /// A list of sockets costs more than a skipped minute, so the simulated interval grows each time.
 const OBSERVATION_GROWTH: u32 = 2;
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
-const DUMP_TIME: Duration = Duration::from_secs(2);
 /// What Spring for Apache Kafka prints by default.
 const SPRING_PATTERNS: [&str; 3] = ["o.s.k.", "org.springframework.kafka", "ntainer#"];
 
@@ -64,11 +67,18 @@ struct Running<'a> {
     group: Group<'a>,
     http_port: u16,
     network: Option<Arc<Network>>,
+    agents: Option<AgentPorts>,
 }
 
 impl Running<'_> {
-    fn listening_ports(&self) -> BTreeSet<u16> {
+    fn all_ports(&self) -> BTreeSet<u16> {
         self.network.as_deref().map_or_else(|| self.group.listening_ports(), listening_ports)
+    }
+
+    fn listening_ports(&self) -> BTreeSet<u16> {
+        let mut ports = self.all_ports();
+        ports.retain(|port| !self.agents.is_some_and(|agents| agents.contains(*port)));
+        ports
     }
 
     fn open_address(&self, port: u16) -> Option<SocketAddr> {
@@ -141,6 +151,10 @@ impl<'a> Instances<'a> {
         self.running.iter().map(|(instance, running)| (instance, &running.group))
     }
 
+    pub fn group(&self, instance: &Instance) -> Option<&Group<'a>> {
+        Some(&self.running.get(instance)?.group)
+    }
+
     /// Starts an instance on its own ports. `number` is the value of `{instance}`.
     pub fn start(
         &mut self,
@@ -165,6 +179,7 @@ impl<'a> Instances<'a> {
             instance: Some(number),
             observer: Some(self.gate.observer(Client::Application(instance.process().into()))),
             http_port: Some(http_port),
+            hooks: self.hooks_for(&instance).map_err(Fatal::Command)?,
             ..self.parameters.clone()
         };
         if let Some(router) = &self.router {
@@ -192,7 +207,8 @@ impl<'a> Instances<'a> {
             .map_err(Fatal::Command)?;
         self.observing = Throttle::new(Clock::real(), OBSERVATION_INTERVAL);
         self.logs.insert(instance.clone(), group.log.clone());
-        self.running.insert(instance, Running { group, http_port, network: parameters.network });
+        let Parameters { network, hooks, .. } = parameters;
+        self.running.insert(instance, Running { group, http_port, network, agents: hooks.agents });
         Ok(())
     }
 
@@ -227,16 +243,46 @@ impl<'a> Instances<'a> {
         self.writers_of_cache().any(Group::has_processes)
     }
 
-    /// Ends the trial with a thread dump if the test asks for one.
-    pub fn on_hang(&mut self) -> Result<(), Stall> {
-        let can_dump_threads = self.groups().any(|(_, group)| group.can_dump_threads());
-        self.observations.can_dump_threads = can_dump_threads;
-        if !self.context.test.dumps_threads {
-            return Ok(());
+    /// Records what runs the processes, for a rerun that looks into them.
+    pub fn note_runtimes(&mut self) {
+        for (instance, running) in self.running.iter().filter(|_| controller().is_some()) {
+            let known = self.observations.runtimes.entry(instance.process().into()).or_default();
+            known.extend(running.group.runtimes());
         }
-        self.groups().for_each(|(_, group)| group.dump_threads());
-        std::thread::sleep(DUMP_TIME);
-        Err(Stall::NoProgress)
+    }
+
+    fn hooks_for(&self, instance: &Instance) -> Result<Hooks, ProcessError> {
+        let Context { test, clock, .. } = *self.context;
+        let mut hooks = Hooks::default();
+        match &test.inspection {
+            Some(Inspection::Hang) => hooks.has_fault_handler = true,
+            Some(Inspection::Request { request, runtimes })
+                if request.by.process() == instance.process() =>
+            {
+                hooks.traces_python = runtimes.contains(&Runtime::Python);
+                hooks.has_fault_handler = hooks.traces_python;
+                hooks.traces_node = runtimes.contains(&Runtime::Node);
+            }
+            Some(Inspection::Request { .. } | Inspection::Arrival { .. }) | None => {}
+        }
+        if test.debugger.is_some() && clock.is_simulated() && !self.context.fills_cache() {
+            hooks.agents = Some(AgentPorts::choose()?);
+        }
+        Ok(hooks)
+    }
+
+    /// Returns the port of a debug agent, if that listens.
+    pub fn agent_port(&self, instance: &Instance, runtime: Runtime) -> Option<u16> {
+        let running = self.running.get(instance)?;
+        running.agents?.of(runtime).filter(|port| running.all_ports().contains(port))
+    }
+
+    /// Is like `connect`, but makes no other connection first, which an agent would take for one.
+    pub fn connect_to_agent(&self, instance: &Instance, port: u16) -> Option<TcpStream> {
+        match &self.running.get(instance)?.network {
+            Some(network) => network.connect(port).ok(),
+            None => TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok(),
+        }
     }
 
     pub fn remove(&mut self, instance: &Instance) {

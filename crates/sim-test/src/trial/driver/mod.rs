@@ -2,11 +2,12 @@
 //! With the simulated clock, `skipping` serves them. With `--isolate`, they run in private
 //! `networks`, each of which has a `router`. `commands` prepares the scripts of a trial,
 //! `setup` runs those that precede the application, and `containers` has the files of those that
-//! run in images.
+//! run in images. An `inspection` looks into the application.
 
 mod bypass;
 mod commands;
 mod containers;
+mod inspection;
 mod instances;
 mod liveness;
 mod networks;
@@ -34,6 +35,7 @@ use tracing::info;
 
 use self::bypass::{Guard, Scripts};
 use self::commands::Commands;
+use self::inspection::Attachment;
 use self::instances::Instances;
 use self::liveness::Prober;
 use self::networks::Networks;
@@ -99,6 +101,7 @@ struct Driver<'a> {
     stores: TrialStores,
     clock: Clock,
     skipping: Skipping,
+    attachment: Option<Attachment>,
     /// Whether the application has started in the trial that fills the start cache.
     is_ready_to_fill: bool,
     started: RealInstant,
@@ -264,6 +267,7 @@ impl<'a> Driver<'a> {
             proxies,
             stores,
             skipping: Skipping::default(),
+            attachment: None,
             is_ready_to_fill: false,
             started: RealInstant::now(),
             clock,
@@ -434,7 +438,7 @@ impl<'a> Driver<'a> {
         let had_hung = self.trial.history().hang.is_some();
         let output = self.trial.handle(self.cluster.now(), event)?;
         if !had_hung && self.trial.history().hang.is_some() {
-            self.instances.on_hang()?;
+            self.on_hang()?;
         }
         self.deadline = output.deadline;
         let mut results = Vec::new();
@@ -543,6 +547,7 @@ impl<'a> Driver<'a> {
         drop(last);
         self.stores.prepare(self.trial.history_mut()).map_err(Stall::from)?;
         self.start_queries()?;
+        self.instances.note_runtimes();
         self.starting = None;
         Ok(Some(Event::InputsAllowed))
     }

@@ -140,6 +140,10 @@ impl Driver<'_> {
             } else {
                 Activity::Working
             });
+            if self.serve_debugger(scheduler, self.cluster.now())? && !scheduler.is_aborted() {
+                self.cluster.catch_up();
+                continue;
+            }
             let has_delivered = self.cluster.deliver();
             let mut firings = self.cluster.record(self.trial.history_mut());
             let now = self.cluster.now();
@@ -150,6 +154,7 @@ impl Driver<'_> {
                 self.cluster.catch_up();
             }
             firings.extend(self.proxies.poll(self.trial.history_mut(), self.cluster.now()));
+            self.dump_at_request()?;
             if self.progress() != before || self.runs_script() {
                 self.skipping.short_timers = 0;
                 until = until.min(started + POLL_INTERVAL);
@@ -161,8 +166,8 @@ impl Driver<'_> {
                 _ if has_delivered || has_released => {}
                 Some(idle) => {
                     let polling_time = polling_time(self.trial.history(), now);
-                    firings =
-                        self.skip(idle, until, slack(wait, until.since(started), polling_time));
+                    let slack = slack(wait, until.since(started), polling_time);
+                    firings = self.skip(scheduler, idle, until, slack)?;
                 }
                 None => {
                     until = until.min(now + MAX_BUSY_TIME);
@@ -181,15 +186,27 @@ impl Driver<'_> {
         deadline.map_or(Instant::FAR, |time| self.cluster.time_of(time))
     }
 
-    fn skip(&mut self, idle: Idle, limit: Instant, slack: Duration) -> Vec<Firing> {
+    fn skip(
+        &mut self,
+        scheduler: &Controller,
+        idle: Idle,
+        limit: Instant,
+        slack: Duration,
+    ) -> Result<Vec<Firing>, Stop> {
         let now = self.cluster.now();
         let wakeup = self.time_of_deadline(idle.deadline).min(limit);
         // A loop that counts its sleeps or its attempts would take many times as long with slack.
         let limit = self.time_of_deadline(idle.exact_deadline).min(limit);
         let slack = if is_retrying(self.trial.history(), now) { Duration::ZERO } else { slack };
         let step = self.skipping.step(wakeup.since(now), slack);
-        self.cluster.skip(now + slack, limit.min(now + step));
-        self.cluster.record(self.trial.history_mut())
+        let limit = limit.min(now + step);
+        if self.serve_debugger(scheduler, limit)? {
+            // The application has other deadlines now.
+            self.cluster.catch_up();
+        } else {
+            self.cluster.skip(now + slack, limit);
+        }
+        Ok(self.cluster.record(self.trial.history_mut()))
     }
 
     /// Lets a finished run go on for a moment, to learn what a long wait will cost.

@@ -1,0 +1,109 @@
+//! Runs the trial of a finding again, to learn which code has sent its decisive requests. Whatever
+//! happens in such a trial leaves the finding as it is.
+
+use std::time::{Duration, Instant};
+
+use super::{Rerun, rounds_of};
+use crate::baseline::Baseline;
+use crate::code::{Origin, Place, Sender, TrialLog};
+use crate::diagnosis::SentRequest;
+use crate::search::scheduler::run_one_until;
+use crate::search::{Finding, Search, SearchError};
+use crate::spec::Inspection;
+use crate::trial::{Context, Finished, Seed, run_with_faults, run_without_faults};
+
+const LOOKING: &str = "looking for the place in your code";
+/// A dump may take this many times as long as the trial, and this much longer.
+const SLOWDOWN: u32 = 3;
+const EXTRA_TIME: Duration = Duration::from_mins(1);
+
+impl Search<'_> {
+    /// Repeats a trial with its seed. Returns `None` if it has none, or cannot run.
+    pub(super) fn run_inspected(
+        &self,
+        baseline: Option<&Baseline>,
+        trial: &Finished,
+        inspection: Inspection,
+        activity: &str,
+    ) -> Result<Option<Finished>, SearchError> {
+        let Some(conditions) = trial.observations.clock.conditions else { return Ok(None) };
+        let mut test = self.context.test.clone();
+        test.repeats_loss = conditions.repeats_loss;
+        test.inspection = Some(inspection);
+        test.recorder = None;
+        let controlled = trial.history.control.map(|it| self.context.inputs.for_control(it));
+        let inputs = controlled.as_ref().unwrap_or(self.context.inputs);
+        let context =
+            &Context { test: &test, inputs, seed: Seed(conditions.seed), ..*self.context };
+        let run = |_: usize, is_aborted: &dyn Fn() -> bool| {
+            let Some(baseline) = baseline.filter(|_| !trial.rounds.is_empty()) else {
+                return Ok(run_without_faults(context, is_aborted, &|_| {})?);
+            };
+            let mut rounds = rounds_of(&trial.planned_faults(), 0);
+            let first = rounds.pop_front().expect("there is a round");
+            let rest =
+                Rerun { is_aborted, rounds: rounds.into(), waits_longer: conditions.is_rerun };
+            Ok(run_with_faults(context, baseline, first, &rest)?)
+        };
+        let deadline = self.rerun_deadline;
+        let should_stop = || {
+            (context.workspace.is_interrupted)()
+                || deadline.is_some_and(|end| Instant::now() >= end)
+        };
+        match run_one_until(self.console, activity, &should_stop, &run) {
+            Err(SearchError::Trial(fatal)) if !fatal.is_harmful() => Ok(None),
+            result => result,
+        }
+    }
+
+    fn find_sender(
+        &self,
+        baseline: Option<&Baseline>,
+        trial: &Finished,
+        request: &SentRequest,
+    ) -> Result<Option<Sender>, SearchError> {
+        let test = self.context.test;
+        let runtimes = trial.observations.runtimes[request.by.process()].clone();
+        let inspection = Inspection::Request { request: request.clone(), runtimes };
+        let search = self.limited_to(Some(trial.observations.clock.real * SLOWDOWN + EXTRA_TIME));
+        let rerun = search.run_inspected(baseline, trial, inspection, LOOKING)?;
+        let excerpt = |place: &Place| test.sources.excerpt(place, &test.secrets);
+        Ok(rerun.and_then(|rerun| Sender::find(&rerun, request, &excerpt)))
+    }
+
+    /// Adds the code of a finding, or lets the user debug it.
+    pub(in crate::search) fn inspect(
+        &self,
+        baseline: Option<&Baseline>,
+        finding: &mut Finding,
+    ) -> Result<(), SearchError> {
+        let test = self.context.test;
+        let Finding { diagnosis, trial, reruns, threads, code, .. } = finding;
+        let logged = diagnosis.input.and_then(|input| TrialLog::new(trial).place_for(input));
+        let mut requests = diagnosis.decisive_requests(&trial.history);
+        let runtimes = &trial.observations.runtimes;
+        requests.retain(|it| runtimes.get(it.by.process()).is_some_and(|known| !known.is_empty()));
+        let is_known = logged.is_some() && diagnosis.is_about_failed_request();
+        if reruns.reproduced > 0
+            && !requests.is_empty()
+            && !is_known
+            && test.debugger.is_none()
+            && !(self.console.is_interrupted)()
+        {
+            (self.console.line)(&format!("confirmed: {}; {LOOKING}", diagnosis.summary));
+            for request in &requests {
+                code.senders.extend(self.find_sender(baseline, trial, request)?);
+            }
+        }
+        let places = code.senders.iter().filter_map(|sender| match &sender.origin {
+            Origin::Project { place, .. } => Some(place),
+            Origin::Library(_) => None,
+        });
+        let places = places.chain(&logged).chain(&threads.blocked);
+        code.excerpts = places.filter_map(|it| test.sources.excerpt(it, &test.secrets)).collect();
+        match &test.debugger {
+            Some(debugger) => self.debug(debugger, baseline, finding),
+            None => Ok(()),
+        }
+    }
+}
