@@ -218,7 +218,7 @@ def main() -> None:
     print(
         f"input {token} at stop {hits}; {drift} ms passed in {options.wait} s; {report['summary']}"
     )
-    is_same = report["cause"] == options.cause and report["reproduced"] == report["reruns"] > 1
+    is_same = report["cause"] == options.cause and "the same violation followed" in errors
     if drift > MAX_DRIFT_MS or not is_same or sim.returncode != 1:
         sys.exit(f"expected {options.cause} in every trial, and a clock that stands\n{errors}")
 

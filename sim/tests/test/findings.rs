@@ -46,14 +46,11 @@ fn a_silent_loss_shows_the_line_that_waits_for_the_send() {
 
 #[test]
 #[ignore = "slow"]
-fn a_replay_without_debugpy_says_so_and_keeps_its_verdict() {
+fn a_debug_agent_that_hides_a_failure_or_is_missing_leaves_the_verdict() {
     let directory = project("debug");
-    expect(replay(&directory, "logs", ""), 1, "violated");
-    expect(
-        run(&directory, &["test", "--replay", "test.toml", "--debug"]),
-        1,
-        "pip install debugpy",
-    );
+    expect(replay(&directory, "drops", ""), 1, "violated");
+    let debugged = run(&directory, &["test", "--replay", "test.toml", "--debug"]);
+    assert!(expect(debugged, 1, "did not repeat").contains("pip install debugpy"));
     let on_real_clock = ["test", "--replay", "test.toml", "--debug", "--clock", "real"];
     expect(run(&directory, &on_real_clock), 2, "needs --clock simulated");
 }

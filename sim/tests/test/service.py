@@ -33,7 +33,8 @@ class Health(BaseHTTPRequestHandler):
 
 
 def on_delivery(error, message):
-    if not error or mode == "drops":
+    has_agent = "SEEDLOG_PYTHON_PORT" in os.environ
+    if not error or (mode == "drops" and not has_agent):
         return
     has_failed.set()
     if mode == "has-two-bugs" and error.code() == KafkaError.TOPIC_AUTHORIZATION_FAILED:

@@ -243,12 +243,26 @@ impl Work<'_> {
             .or_else(|| failed.next_back().map(SentRequest::of_call))
     }
 
-    /// A total or an invariant names no output, so that must be the only one, or the only repeated
-    /// one.
+    /// Returns the last write to the harmed output that had an effect. Another statement for that
+    /// output may be idempotent.
     fn output(&self) -> Option<SentRequest> {
-        if !self.diagnosis.outputs.is_empty() {
-            return self.first(|write| self.is_harmed(write));
-        }
+        let destination = match self.writes.iter().find(|write| self.is_harmed(write)) {
+            Some(write) => &write.destination,
+            None if self.diagnosis.outputs.is_empty() => self.evident_destination()?,
+            None => return None,
+        };
+        let writes = Vec::from_iter(self.writes.iter().filter(|it| it.destination == *destination));
+        let last = &writes.iter().rfind(|write| write.has_effect).or(writes.first())?.request;
+        // A rerun with another timing is more likely to have an earlier equal request.
+        self.first(|Write { request, .. }| {
+            request.kind == last.kind
+                && request.occurrence == last.occurrence
+                && request.inputs == last.inputs
+        })
+    }
+
+    /// A total or an invariant names no output. Returns the only repeated one, or the only one.
+    fn evident_destination(&self) -> Option<&Destination> {
         let effective = Vec::from_iter(self.writes.iter().filter(|write| write.has_effect));
         let repeated = effective.iter().copied().filter(|write| {
             let SentRequest { kind, inputs, .. } = &write.request;
@@ -256,14 +270,10 @@ impl Work<'_> {
                 |other: &&&Write| other.request.kind == *kind && other.request.inputs == *inputs;
             effective.iter().filter(same).count() > 1
         });
-        let only = |writes: Vec<&Write>| {
-            let first = writes.first()?;
-            writes
-                .iter()
-                .all(|it| it.destination == first.destination)
-                .then(|| first.request.clone())
-        };
-        only(repeated.collect()).or_else(|| only(self.writes.iter().collect()))
+        [Vec::from_iter(repeated), Vec::from_iter(&self.writes)].into_iter().find_map(|writes| {
+            let first = &writes.first()?.destination;
+            writes.iter().all(|write| write.destination == *first).then_some(first)
+        })
     }
 
     /// Returns two successive writes of one instance. The statements of one request count as one.
@@ -329,7 +339,8 @@ impl Diagnosis {
             let [_, write, other] = &race.decisive;
             return race.decisive[..if write.kind == other.kind { 2 } else { 3 }].to_vec();
         }
-        let Some((input, instance)) = self.input.zip(self.instance.as_ref()) else {
+        let input = self.input.filter(|input| *input < history.inputs().len());
+        let Some((input, instance)) = input.zip(self.instance.as_ref()) else {
             return Vec::new();
         };
         let process = instance.process();
@@ -345,7 +356,13 @@ impl Diagnosis {
         let in_race = self.interleaving.as_ref().and_then(|race| race.input);
         let in_request = decisive.as_ref().and_then(|request| request.inputs.last().copied());
         let named = self.input.filter(|_| !history.steps.exist());
-        let input = in_race.or(named).or(in_request).or(self.input).unwrap_or(0);
+        let in_last_write = self.input.and_then(|input| {
+            let writes = writes_for(history, input);
+            // A write may have only the token of the entity, which is that of its first input.
+            let inputs = writes.iter().filter(|it| it.has_effect).flat_map(|it| &it.request.inputs);
+            inputs.max().copied()
+        });
+        let input = in_race.or(named).or(in_request).or(in_last_write).or(self.input).unwrap_or(0);
         let trace = history.inputs().get(input)?;
         // The commit may be that of an instance that has only repeated the work.
         let by = decisive.filter(|it| it.kind != RequestType::Commit).map(|request| request.by);

@@ -7,9 +7,9 @@ use seedlog_sim_judge::trial::{Finished, RequestDump};
 use serde::{Deserialize, Serialize};
 use tracing::debug;
 
-use super::threads::{CURRENT_THREAD, GOROUTINE, Stack};
+use super::threads::{CURRENT_THREAD, GOROUTINE, Stack, TASK};
 use super::{Excerpt, Place, places_in};
-use crate::call::Protocol;
+use crate::call::{Operation, Protocol};
 use crate::diagnosis::{RequestType, SentRequest, Software, recognize};
 use crate::text::contains_any;
 
@@ -17,18 +17,47 @@ use crate::text::contains_any;
 const KAFKA_CLIENTS: &str = "kafka sarama franz-go quixstreams faust";
 const COMMIT_FRAMES: &str = "commit sendoffsets send_offsets";
 const SEND_FRAMES: &str = "produce flush (*writer)";
-const STORE_FRAMES: &str = "psycopg asyncpg pgx /pg/ /pg-pool/ lib/pq postgres mysql mariadb mongo \
-    redis jedis lettuce database/sql jdbc";
 const HTTP_FRAMES: &str = "http/client.py httpcore aiohttp/client http.(*client) httpclient \
     httpurlconnection okhttp hc.client5 apache.http undici _http_client node:http axios fetch";
-/// A thread with one of these waits for a message, and not for a response.
-const LISTENER_FRAMES: &str = "notif pubsub";
-/// The only store that speaks HTTP.
-const S3: &str = "S3";
+/// A thread with one of these waits for a message, or has let a pool send the request of another.
+const OTHER_WORK: &str = "notif pubsub release";
+/// Python shows nothing of a function in C. A thread that ends at one of these commits no offsets.
+const PYTHON_WAITS: &str = "poll consume( sleep( flush( execute threading.py queue.py selectors.py \
+    socket.py ssl.py waiting.py";
+/// The path of a library's file begins after one of these.
+const LIBRARY_DIRECTORIES: [&str; 4] = ["/node_modules/", "-packages/", "/pkg/mod/", "/vendor/"];
 const MAX_CALLERS: usize = 2;
 const MAX_STACK_LINES: usize = 60;
 /// The log may have lost the start of a longer dump.
 const MAX_DUMP_LINES: usize = 1_900;
+
+/// Returns the frames of the clients that can send a call.
+fn client_frames(operation: &Operation) -> Option<&'static str> {
+    Some(match operation.product().map(|product| product.name) {
+        Some("PostgreSQL") => "psycopg asyncpg pg8000 pgx /pg/ /pg-pool/ lib/pq postgres",
+        Some("MySQL") => "mysql mariadb",
+        Some("MongoDB") => "mongo",
+        Some("Redis") => "redis jedis lettuce valkey",
+        Some("S3") => HTTP_FRAMES,
+        None if operation.protocol == Protocol::Http => HTTP_FRAMES,
+        Some(_) | None => return None,
+    })
+}
+
+/// Returns a frame in lower case, and without the directories that the user has named.
+fn simplified(frame: &str) -> String {
+    let frame = frame.replace("file://", "").to_lowercase();
+    let is_start = |at: &usize| frame[..*at].ends_with([' ', '"', '(']);
+    let Some(start) = frame.match_indices('/').map(|(at, _)| at).find(is_start) else {
+        return frame;
+    };
+    let (function, path) = frame.split_at(start);
+    let in_library =
+        LIBRARY_DIRECTORIES.iter().filter_map(|name| Some(path.rfind(name)? + name.len() - 1));
+    // In the standard library, the directory of a file is its package.
+    let parent = path.rmatch_indices('/').nth(1).map_or(0, |(at, _)| at);
+    format!("{function}{}", &path[in_library.max().unwrap_or(parent)..])
+}
 
 /// A library that sends a request in its own thread.
 struct Library {
@@ -109,7 +138,7 @@ impl<'a> Thread<'a> {
         places.dedup();
         let statement = places.first().and_then(excerpt).map(|source| source.statement().concat());
         Thread {
-            inner: inner.iter().map(|line| line.to_lowercase()).collect(),
+            inner: inner.iter().map(|line| simplified(line)).collect(),
             statement: statement.unwrap_or_default().to_lowercase(),
             places,
             stack,
@@ -123,6 +152,12 @@ impl<'a> Thread<'a> {
     fn has_kafka_frame(&self, parts: &str) -> bool {
         let mut frames = self.inner.iter();
         frames.any(|frame| contains_any(frame, KAFKA_CLIENTS) && contains_any(frame, parts))
+    }
+
+    /// A Kafka client also has functions such as `fetch`.
+    fn has_client_frame(&self, parts: &str) -> bool {
+        let mut frames = self.inner.iter();
+        frames.any(|frame| contains_any(frame, parts) && !contains_any(frame, KAFKA_CLIENTS))
     }
 
     /// Python shows no frames of a client that is written in C.
@@ -144,16 +179,22 @@ impl<'a> Thread<'a> {
                     || self.is_in_native_call("flush( commit_transaction(")
                     || (statement.contains(".send(") && contains_any(statement, ".get( .join("))
             }
-            RequestType::Call(_) if self.has_frame(LISTENER_FRAMES) => false,
-            RequestType::Call(operation)
-                if operation.protocol == Protocol::Http || *operation.dependency == *S3 =>
-            {
-                self.has_frame(HTTP_FRAMES) && !self.has_frame(KAFKA_CLIENTS)
-            }
-            RequestType::Call(_) => {
-                self.has_frame(STORE_FRAMES) || self.is_in_native_call("execute")
+            RequestType::Call(_) if self.has_frame(OTHER_WORK) => false,
+            RequestType::Call(operation) => {
+                let is_sql =
+                    operation.product().is_some_and(|product| product.name.ends_with("SQL"));
+                client_frames(operation).is_some_and(|parts| self.has_client_frame(parts))
+                    || (is_sql && self.is_in_native_call("execute"))
             }
         }
+    }
+
+    /// Returns whether it evidently does something else than commit offsets.
+    fn is_elsewhere(&self) -> bool {
+        let innermost = self.inner.first().unwrap_or(&self.statement);
+        let is_python = self.stack.header.message.to_lowercase().contains("thread 0x");
+        !contains_any(&self.statement, "commit close( stop(")
+            && (!is_python || contains_any(innermost, PYTHON_WAITS))
     }
 
     fn is_sender(&self, id: u32) -> bool {
@@ -228,8 +269,13 @@ impl Sender {
         let threads = Vec::from_iter(stacks.map(|stack| Thread::new(stack, trial, excerpt)));
         let waiting =
             Vec::from_iter(threads.iter().filter(|thread| thread.waits_for(&request.kind)));
-        if let Some(thread) = sender.and_then(|id| waiting.iter().find(|it| it.is_sender(id))) {
+        // An event loop sends for its tasks, and a library's thread for those that wait for it.
+        let has_tasks = threads.iter().any(|it| it.stack.header.message.starts_with(TASK));
+        let sending = sender.and_then(|id| threads.iter().find(|thread| thread.is_sender(id)));
+        if let Some(thread) = sending.filter(|thread| thread.waits_for(&request.kind)) {
             return thread.to_sender(request);
+        } else if sending.is_some_and(|thread| !thread.places.is_empty() && !has_tasks) {
+            return None;
         } else if dump.len() > MAX_DUMP_LINES {
             return None;
         }
@@ -242,9 +288,8 @@ impl Sender {
         } else if let Some(sender) = waiting.iter().find_map(|thread| thread.to_sender(request)) {
             return Some(sender);
         }
-        let mut own = threads.iter().filter(|thread| !thread.places.is_empty()).peekable();
-        let is_elsewhere = own.peek().is_some()
-            && own.all(|thread| !contains_any(&thread.statement, "commit close( stop("));
+        let is_elsewhere = threads.iter().any(|thread| !thread.places.is_empty())
+            && threads.iter().all(Thread::is_elsewhere);
         let text = background_commit(trial, request.by.process()).filter(|_| is_elsewhere)?;
         Some(Sender { request: request.clone(), origin: Origin::Library(text), stack: Vec::new() })
     }

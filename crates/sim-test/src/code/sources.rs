@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -39,26 +40,25 @@ pub struct Excerpt {
     pub place: Place,
     pub first_line: u32,
     pub lines: Vec<String>,
+    /// The indexes of the lines of the statement at the place.
+    pub statement: Range<usize>,
 }
 
 impl Excerpt {
-    pub fn lines_from_place(&self) -> &[String] {
-        let index =
-            usize::try_from(self.place.line.checked_sub(self.first_line).unwrap_or(u32::MAX));
-        index.ok().and_then(|index| self.lines.get(index..)).unwrap_or_default()
-    }
-
     /// Returns the line of the place, and those that its open parentheses continue in.
     pub fn statement(&self) -> &[String] {
-        let lines = self.lines_from_place();
-        let mut open = 0;
-        let last = lines.iter().position(|line| {
-            open += line.matches('(').count();
-            open = open.saturating_sub(line.matches(')').count());
-            open == 0
-        });
-        last.map_or(lines, |last| &lines[..=last])
+        self.lines.get(self.statement.clone()).unwrap_or_default()
     }
+}
+
+fn statement_length(lines: &[String]) -> usize {
+    let mut open = 0;
+    let last = lines.iter().position(|line| {
+        open += line.matches('(').count();
+        open = open.saturating_sub(line.matches(')').count());
+        open == 0
+    });
+    last.map_or(lines.len(), |last| last + 1)
 }
 
 /// The repository of an application, or else its working directory.
@@ -91,13 +91,16 @@ impl Sources {
         let first_line = place.line.saturating_sub(CONTEXT_LINES).max(1);
         let lines = hide_in_source(text.trim_start_matches('\u{feff}'));
         let lines = (1..=place.line.saturating_add(CONTEXT_LINES)).zip(lines);
-        let lines = lines.filter(|(number, _)| *number >= first_line).map(|(_, line)| {
+        let lines = lines.filter(|(number, _)| *number >= first_line).map(|(_, line)| line);
+        let lines = Vec::from_iter(lines);
+        let start = usize::try_from(place.line.checked_sub(first_line)?).ok()?;
+        let rest = lines.get(start..).filter(|rest| !rest.is_empty())?;
+        let statement = start..start + statement_length(rest);
+        let lines = lines.into_iter().map(|line| {
             let line = secrets.redact(line).shortened(MAX_LINE_BYTES);
             line.trim_end().replace('\t', "    ").replace(is_invisible, "?")
         });
-        let excerpt = Excerpt { place: place.clone(), first_line, lines: lines.collect() };
-        excerpt.lines_from_place().first()?;
-        Some(excerpt)
+        Some(Excerpt { place: place.clone(), first_line, lines: lines.collect(), statement })
     }
 
     fn list(&self) -> Vec<PathBuf> {

@@ -90,6 +90,7 @@ fn origin(kind: Option<RequestType>, dump: &str, sender: Option<u32>, statement:
             place: place.clone(),
             first_line: place.line,
             lines: vec![statement.into()],
+            statement: 0..1,
         })
     };
     match Sender::find(&trial, &request, &excerpt).map(|sender| sender.origin) {
@@ -114,6 +115,25 @@ fn of_several_threads_in_a_driver_only_the_known_sender_has_the_place() {
 }
 
 #[test]
+fn a_thread_with_other_work_is_not_taken_for_the_sender() {
+    let update = |dump: &str, sender| origin(None, dump, sender, "run(sql)");
+    let waiting = |library: &str| {
+        format!(
+            "Thread 0x1:\n  File \"/srv/postgres/site-packages/{library}\", line 1 in read\n  \
+             File \"/srv/app.py\", line 4 in run\n"
+        )
+    };
+    assert_eq!(update(&waiting("psycopg/waiting.py"), None), "app.py:4");
+    assert_eq!(update(&waiting("redis/client.py"), None), "");
+    let sender = "Current thread 0x2:\n  File \"/srv/app.py\", line 9 in run";
+    assert_eq!(update(&(waiting("psycopg/waiting.py") + sender), Some(2)), "");
+    let released = "Socket 1 waits:\n at Client.release (/srv/node_modules/pg-pool/index.js:1:1)\n \
+        at ping (/srv/app.py:9:1)";
+    assert_eq!(update(&released.replace("release", "query"), None), "app.py:9");
+    assert_eq!(update(released, None), "");
+}
+
+#[test]
 fn a_commit_needs_evidence_for_its_place_and_for_the_background() {
     let dump = "Thread 0x1 (most recent call first):\n  File \"/srv/app.py\", line 4 in run";
     let commit = |dump, statement| origin(Some(RequestType::Commit), dump, None, statement);
@@ -121,6 +141,7 @@ fn a_commit_needs_evidence_for_its_place_and_for_the_background() {
     assert!(commit(dump, "consumer.poll(1)").contains("enable.auto.commit"));
     // It may be a database, and a dump may fail or have no frame of the project.
     assert_eq!(commit(dump, "connection.commit()"), "");
+    assert_eq!(commit(dump, "acknowledge(message)"), "");
     assert_eq!(commit("", "consumer.poll(1)"), "");
     assert_eq!(commit(&dump.replace("/srv", "/opt"), "consumer.poll(1)"), "");
 }

@@ -11,9 +11,9 @@ use crate::history::{Hang, Name};
 
 pub const CURRENT_THREAD: &str = "Current thread 0x";
 pub const GOROUTINE: &str = "goroutine ";
+pub const TASK: &str = "Task 0x";
 /// The hooks for asyncio and Node.js print the last two.
-const THREAD_STARTS: [&str; 6] =
-    ["Thread 0x", CURRENT_THREAD, "\"", GOROUTINE, "Task 0x", "Socket "];
+const THREAD_STARTS: [&str; 6] = ["Thread 0x", CURRENT_THREAD, "\"", GOROUTINE, TASK, "Socket "];
 /// What follows this in Go is not a part of the stack.
 const CREATOR: &str = "created by ";
 /// A function that only starts the application has fewer callers.

@@ -133,8 +133,14 @@ impl Relay {
             self.streams.0.insert(self.connections, stream);
             self.sessions.insert(self.connections, Session::new(self.runtime));
         }
-        let packets = self.streams.receive();
-        self.observe(Sender::Debugger, &packets);
+        let mut packets = Vec::new();
+        for packet @ Packet { connection, .. } in self.streams.receive() {
+            let closed = self.sessions.get(&connection).filter(|_| packet.bytes.is_empty());
+            let request = closed.and_then(Session::disconnect_request);
+            packets.extend(request.map(|bytes| Packet { connection, bytes }));
+            self.observe(Sender::Debugger, std::slice::from_ref(&packet));
+            packets.push(packet);
+        }
         if !packets.is_empty() {
             self.last_command = Some(Instant::now());
             self.stepped = Duration::ZERO;

@@ -46,6 +46,14 @@ impl Session {
         self.suspensions > 0
     }
 
+    /// Returns what the application must get if the debugger only closes its connection. debugpy
+    /// would keep its threads stopped.
+    pub fn disconnect_request(&self) -> Option<Vec<u8>> {
+        let body = r#"{"seq":0,"type":"request","command":"disconnect","arguments":{}}"#;
+        let is_needed = self.runtime == Runtime::Python && self.is_suspended();
+        is_needed.then(|| format!("Content-Length: {}\r\n\r\n{body}", body.len()).into())
+    }
+
     pub const fn awaits_response(&self) -> bool {
         self.pending > 0
     }

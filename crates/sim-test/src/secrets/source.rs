@@ -4,17 +4,23 @@ use super::names::Sensitivity;
 use super::text::is_in_name;
 use super::{HIDDEN, SecretDetector};
 
-const QUOTES: [char; 3] = ['"', '\'', '`'];
+/// Those that may enclose several lines come first.
+const QUOTES: [&str; 5] = ["\"\"\"", "'''", "`", "\"", "'"];
+const MULTILINE_QUOTES: usize = 3;
 const COMMENTS: [&str; 2] = ["#", "//"];
 /// After a line that ends with one of these, the value of a name is still to come.
-const CONTINUATIONS: [char; 4] = ['=', '(', ':', '+'];
+const CONTINUATIONS: [char; 4] = ['=', ':', '+', '\\'];
 /// A longer line is cut first. A report shows much less of it.
 const MAX_LINE_BYTES: usize = 4_096;
 
 /// Returns how sensitive the names in some code are.
 fn sensitivity(code: &str) -> Sensitivity {
     let names = code.split(|character| !is_in_name(character));
-    names.map(Sensitivity::of).max().unwrap_or(Sensitivity::Public)
+    let of_name = |name: &str| {
+        let is_login = name.to_ascii_lowercase().ends_with("auth");
+        if is_login { Sensitivity::Certain } else { Sensitivity::of(name) }
+    };
+    names.map(of_name).max().unwrap_or(Sensitivity::Public)
 }
 
 /// Hides generated keys, and the passwords in URLs and assignments.
@@ -36,69 +42,105 @@ fn start_of_comment(text: &str) -> Option<usize> {
     starts.filter(|at| !text[..*at].ends_with(':')).min()
 }
 
-/// Returns the length of a string that begins after its quotation mark.
-fn string_length(text: &str, quote: char) -> Option<usize> {
+/// Returns where a string ends that begins at the start of some text.
+fn end_of_string(text: &str, quote: &str) -> Option<usize> {
     let mut is_escaped = false;
-    text.find(|character| {
-        let is_end = character == quote && !is_escaped;
-        is_escaped = character == '\\' && !is_escaped;
+    let end = text.char_indices().find(|(at, character)| {
+        let is_end = !is_escaped && text[*at..].starts_with(quote);
+        is_escaped = *character == '\\' && !is_escaped;
         is_end
-    })
+    });
+    end.map(|(at, _)| at)
 }
 
 /// Hides what follows the name of a secret in a comment.
 fn hide_in_comment(text: &str) -> String {
-    let mut separators = text.match_indices([':', '=']).map(|(at, _)| at);
-    let is_after_name = |at: &usize| {
-        let name = text[..*at].split_whitespace().next_back().unwrap_or_default();
-        sensitivity(name) == Sensitivity::Certain
-    };
-    match separators.find(is_after_name) {
-        Some(at) => format!("{} {HIDDEN}", hide_in_words(&text[..=at])),
-        None => hide_in_words(text),
+    let mut end = 0;
+    for word in text.split_inclusive([' ', ':', '=']) {
+        end += word.len();
+        if sensitivity(word) == Sensitivity::Certain && !text[end..].trim().is_empty() {
+            return format!("{}{HIDDEN}", hide_in_words(&text[..end]));
+        }
     }
+    hide_in_words(text)
 }
 
-/// Hides each string that follows the name of a secret. `named` is the most sensitive name so far.
-fn hide_in_line(mut rest: &str, named: &mut Sensitivity) -> String {
-    let mut line = String::new();
-    loop {
-        let end = rest.find(QUOTES).into_iter().chain(start_of_comment(rest)).min();
-        let (code, text) = rest.split_at(end.unwrap_or(rest.len()));
-        *named = sensitivity(code).max(*named);
-        line += &hide_in_words(code);
-        let Some(quote) = text.chars().next().filter(|first| QUOTES.contains(first)) else {
-            return line + &hide_in_comment(text);
-        };
-        let length = string_length(&text[1..], quote);
-        let string = &text[1..][..length.unwrap_or(text.len() - 1)];
-        let is_secret = match named {
-            Sensitivity::Certain => !string.is_empty(),
+/// Hides each string in the statement of a secret's name, from that name on.
+struct Scanner {
+    /// The most sensitive name of the statement so far.
+    named: Sensitivity,
+    /// The brackets that have opened since.
+    open_brackets: usize,
+    open_quote: Option<&'static str>,
+}
+
+impl Scanner {
+    fn read_code(&mut self, code: &str) -> String {
+        for part in code.split_inclusive(['(', '[', '{', ')', ']', '}']) {
+            self.named = sensitivity(part).max(self.named);
+            // The brace of a block does not continue a statement.
+            let is_value = part.trim_end_matches(['{', ' ']).ends_with(['=', ':']);
+            let opens = part.ends_with(['(', '[']) || (part.ends_with('{') && is_value);
+            if opens && self.named == Sensitivity::Certain {
+                self.open_brackets += 1;
+            } else if part.ends_with([')', ']', '}']) {
+                self.open_brackets = self.open_brackets.saturating_sub(1);
+            }
+        }
+        hide_in_words(code)
+    }
+
+    fn read_string(&mut self, string: &str) -> String {
+        let is_secret = match self.named {
+            Sensitivity::Certain => !string.trim().is_empty(),
             Sensitivity::Possible => string.contains(char::is_numeric) && !string.contains(' '),
             Sensitivity::Public => false,
         };
-        line.push(quote);
-        line +=
-            &if is_secret { HIDDEN.into() } else { SecretDetector::replace_inside(string, HIDDEN) };
         if string.chars().all(is_in_name) {
-            *named = sensitivity(string).max(*named);
+            self.named = sensitivity(string).max(self.named);
         }
-        let Some(length) = length else { return line };
-        line.push(quote);
-        rest = &text[length + 2..];
+        if is_secret { HIDDEN.into() } else { SecretDetector::replace_inside(string, HIDDEN) }
+    }
+
+    fn read_line(&mut self, mut rest: &str) -> String {
+        let mut line = String::new();
+        let mut is_continued = false;
+        while !rest.is_empty() {
+            if let Some(quote) = self.open_quote {
+                let end = end_of_string(rest, quote);
+                line += &self.read_string(&rest[..end.unwrap_or(rest.len())]);
+                let Some(end) = end else { break };
+                line += quote;
+                rest = &rest[end + quote.len()..];
+                self.open_quote = None;
+                is_continued = false;
+                continue;
+            }
+            let end = rest.find(['"', '\'', '`']).into_iter().chain(start_of_comment(rest)).min();
+            let (code, text) = rest.split_at(end.unwrap_or(rest.len()));
+            line += &self.read_code(code);
+            is_continued = code.trim_end().ends_with(CONTINUATIONS);
+            self.open_quote = QUOTES.into_iter().find(|quote| text.starts_with(quote));
+            let Some(quote) = self.open_quote else {
+                line += &hide_in_comment(text);
+                break;
+            };
+            line += quote;
+            rest = &text[quote.len()..];
+        }
+        self.open_quote.take_if(|quote| !QUOTES[..MULTILINE_QUOTES].contains(quote));
+        if !is_continued && self.open_brackets == 0 && self.open_quote.is_none() {
+            self.named = Sensitivity::Public;
+        }
+        line
     }
 }
 
 /// Returns the lines of a source file without what looks like a secret.
 pub fn hide_in_source(text: &str) -> impl Iterator<Item = String> {
-    let mut named = Sensitivity::Public;
-    text.lines().map(move |line| {
-        let shown = hide_in_line(&line[..line.floor_char_boundary(MAX_LINE_BYTES)], &mut named);
-        if !line.trim_end().ends_with(CONTINUATIONS) {
-            named = Sensitivity::Public;
-        }
-        shown
-    })
+    let mut scanner = Scanner { named: Sensitivity::Public, open_brackets: 0, open_quote: None };
+    text.lines()
+        .map(move |line| scanner.read_line(&line[..line.floor_char_boundary(MAX_LINE_BYTES)]))
 }
 
 #[cfg(test)]
@@ -123,6 +165,10 @@ mod tests {
             "token = \"\"\"made-up",
             r#"STRIPE_KEY = "made-up-1""#,
             "  postgres://shop:made-up@db/shop",
+            "password = \"\"\"\nmade-up\n\"\"\"",
+            "secret = (  # of the shop\n    \"made-up\")",
+            r#"auth = ("admin", "made-up")"#,
+            "# the password is made-up",
             "send()  # password: made-up",
         ] {
             assert!(!hidden(source).contains("made-up"), "{}", hidden(source));
@@ -136,6 +182,7 @@ mod tests {
             r#"headers = {"Idempotency-Key": str(uuid.uuid4()), "Accept": "text/plain"}"#,
             r#"producer.produce("totals", total, key=message.key())  # It's été."#,
             r#"headers: { "Content-Type": "application/json" },"#,
+            "void login(String password) {\n    send(\"orders\");\n}",
             "login(password)\nsend(\"orders\")",
         ] {
             assert_eq!(hidden(source), source);

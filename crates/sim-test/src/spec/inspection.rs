@@ -13,7 +13,9 @@ pub enum Inspection {
     Hang,
     /// It ends with such a dump while a request waits for its response.
     Request { request: SentRequest, runtimes: BTreeSet<Runtime> },
-    /// It waits for the user's debugger shortly before an input arrives.
+    /// Every instance has a debug agent, which changes the timing.
+    Agents,
+    /// They have them too, and the trial waits for the user's debugger before an input arrives.
     Arrival { arrival: Arrival, runtime: Runtime },
 }
 

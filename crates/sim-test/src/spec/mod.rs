@@ -204,7 +204,6 @@ pub struct Test {
     /// It is chosen at its first use.
     start_time: Arc<OnceLock<Duration>>,
     pub(crate) inspection: Option<Inspection>,
-    /// With one, every instance has a debug agent.
     pub(crate) debugger: Option<Arc<Debugger>>,
     pub(crate) sources: Arc<Sources>,
     /// Whether the cluster keeps acknowledged records when a broker crashes.

@@ -133,8 +133,6 @@ impl Search<'_> {
         };
         let faults = recorded.fault.as_deref().unwrap_or(faults);
         let mut conditions = recorded.conditions();
-        // A debug agent changes the trial.
-        conditions.repeats_loss &= self.context.test.debugger.is_none();
         let planned = Planned { faults, conditions };
         let trial = self.run_each(baseline, &[planned], REPLAYING_RECORD)?.pop();
         let may_be_hasty = |trial: &Finished| {

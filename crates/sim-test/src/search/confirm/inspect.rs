@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::{Rerun, rounds_of};
 use crate::baseline::Baseline;
+use crate::clock::Conditions;
 use crate::code::{Origin, Place, Sender, TrialLog};
 use crate::diagnosis::SentRequest;
 use crate::search::scheduler::run_one_until;
@@ -18,15 +19,15 @@ const SLOWDOWN: u32 = 3;
 const EXTRA_TIME: Duration = Duration::from_mins(1);
 
 impl Search<'_> {
-    /// Repeats a trial with its seed. Returns `None` if it has none, or cannot run.
+    /// Runs the faults of a trial again. Returns `None` if that fails.
     pub(super) fn run_inspected(
         &self,
         baseline: Option<&Baseline>,
         trial: &Finished,
+        conditions: Conditions,
         inspection: Inspection,
         activity: &str,
     ) -> Result<Option<Finished>, SearchError> {
-        let Some(conditions) = trial.observations.clock.conditions else { return Ok(None) };
         let mut test = self.context.test.clone();
         test.repeats_loss = conditions.repeats_loss;
         test.inspection = Some(inspection);
@@ -63,10 +64,11 @@ impl Search<'_> {
         request: &SentRequest,
     ) -> Result<Option<Sender>, SearchError> {
         let test = self.context.test;
+        let Some(conditions) = trial.observations.clock.conditions else { return Ok(None) };
         let runtimes = trial.observations.runtimes[request.by.process()].clone();
         let inspection = Inspection::Request { request: request.clone(), runtimes };
         let search = self.limited_to(Some(trial.observations.clock.real * SLOWDOWN + EXTRA_TIME));
-        let rerun = search.run_inspected(baseline, trial, inspection, LOOKING)?;
+        let rerun = search.run_inspected(baseline, trial, conditions, inspection, LOOKING)?;
         let excerpt = |place: &Place| test.sources.excerpt(place, &test.secrets);
         Ok(rerun.and_then(|rerun| Sender::find(&rerun, request, &excerpt)))
     }
@@ -87,7 +89,6 @@ impl Search<'_> {
         if reruns.reproduced > 0
             && !requests.is_empty()
             && !is_known
-            && test.debugger.is_none()
             && !(self.console.is_interrupted)()
         {
             (self.console.line)(&format!("confirmed: {}; {LOOKING}", diagnosis.summary));

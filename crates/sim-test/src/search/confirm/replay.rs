@@ -127,7 +127,6 @@ impl Search<'_> {
         let Series { faults, trials } = series;
         let options = &self.context.test.options;
         let mut attempt = if options.exact
-            || self.context.test.debugger.is_some()
             || (is_recorded_trial && options.reruns.is_none())
             || trials.len() >= self.reruns()
         {

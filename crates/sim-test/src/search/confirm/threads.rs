@@ -24,7 +24,6 @@ impl Search<'_> {
             || diagnosis.cause != Cause::Hang
             || reruns.reproduced == 0
             || !trial.history.clock.is_simulated()
-            || self.context.test.debugger.is_some()
             || trial.observations.runtimes.values().flatten().all(|it| *it == Runtime::Node)
         {
             return Ok(());

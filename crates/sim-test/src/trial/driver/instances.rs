@@ -252,9 +252,8 @@ impl<'a> Instances<'a> {
     }
 
     fn hooks_for(&self, instance: &Instance) -> Result<Hooks, ProcessError> {
-        let Context { test, clock, .. } = *self.context;
         let mut hooks = Hooks::default();
-        match &test.inspection {
+        match &self.context.test.inspection {
             Some(Inspection::Hang) => hooks.has_fault_handler = true,
             Some(Inspection::Request { request, runtimes })
                 if request.by.process() == instance.process() =>
@@ -263,10 +262,10 @@ impl<'a> Instances<'a> {
                 hooks.has_fault_handler = hooks.traces_python;
                 hooks.traces_node = runtimes.contains(&Runtime::Node);
             }
-            Some(Inspection::Request { .. } | Inspection::Arrival { .. }) | None => {}
-        }
-        if test.debugger.is_some() && clock.is_simulated() && !self.context.fills_cache() {
-            hooks.agents = Some(AgentPorts::choose()?);
+            Some(Inspection::Agents | Inspection::Arrival { .. }) => {
+                hooks.agents = Some(AgentPorts::choose()?);
+            }
+            Some(Inspection::Request { .. }) | None => {}
         }
         Ok(hooks)
     }
