@@ -74,11 +74,11 @@ const COMMITTERS: [Library; 6] = [
     },
     Library {
         frame: "org.apache.kafka.streams.",
-        text: "Kafka Streams commits the offset, as processing.guarantee and commit.interval.ms say",
+        text: "Kafka Streams commits the offset (processing.guarantee, commit.interval.ms)",
     },
     Library {
         frame: "org.apache.kafka.connect.",
-        text: "Kafka Connect commits the offset, as offset.flush.interval.ms says",
+        text: "Kafka Connect commits the offset (offset.flush.interval.ms)",
     },
     Library {
         frame: "sarama.(*offsetManager)",
@@ -87,7 +87,8 @@ const COMMITTERS: [Library; 6] = [
     },
     Library {
         frame: "kgo.(*groupConsumer).loopCommit",
-        text: "franz-go commits the offset in the background, unless you set kgo.DisableAutoCommit()",
+        text: "franz-go commits the offset in the background, unless you set \
+               kgo.DisableAutoCommit()",
     },
     Library {
         frame: "kafka-go.(*Reader).commitLoopInterval",
@@ -274,9 +275,9 @@ impl Sender {
         let sending = sender.and_then(|id| threads.iter().find(|thread| thread.is_sender(id)));
         if let Some(thread) = sending.filter(|thread| thread.waits_for(&request.kind)) {
             return thread.to_sender(request);
-        } else if sending.is_some_and(|thread| !thread.places.is_empty() && !has_tasks) {
-            return None;
-        } else if dump.len() > MAX_DUMP_LINES {
+        } else if sending.is_some_and(|thread| !thread.places.is_empty() && !has_tasks)
+            || dump.len() > MAX_DUMP_LINES
+        {
             return None;
         }
         let mut own = waiting.iter().filter(|thread| !thread.places.is_empty());

@@ -23,8 +23,8 @@ const MAX_WAIT: Duration = Duration::from_millis(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Without a standard input, the trial continues when a debugger has sent nothing for this long.
 const SETUP_TIME: Duration = Duration::from_secs(3);
-/// A command may need a timeout to expire. The clock then advances in steps, each a part of the time
-/// so far, and for less than the shortest session of a consumer.
+/// A command may need a timeout to expire. The clock then advances in steps, each a part of the
+/// time so far, and for less than the shortest session of a consumer.
 const MIN_STEP: Duration = Duration::from_micros(50);
 const STEP_DIVISOR: u32 = 8;
 const MAX_COMMAND_TIME: Duration = Duration::from_secs(2);

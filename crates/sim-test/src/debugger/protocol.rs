@@ -1,5 +1,7 @@
 //! Follows the traffic of a debugger, to know when it has stopped the application.
 
+use std::collections::BTreeMap;
+
 use seedlog_sim_judge::trial::Runtime;
 use serde_json::Value;
 
@@ -17,7 +19,7 @@ const DAP_RESUME_COMMANDS: [&str; 5] = ["continue", "next", "stepIn", "stepOut",
 const INSPECTOR_PAUSED: &[u8] = br#"{"method":"Debugger.paused""#;
 const INSPECTOR_RESUMED: &[u8] = br#"{"method":"Debugger.resumed""#;
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Sender {
     Debugger,
     Application,
@@ -26,8 +28,8 @@ pub enum Sender {
 /// The state of one connection.
 pub struct Session {
     runtime: Runtime,
-    /// The bytes of each [`Sender`] that are not a whole message yet.
-    partial: [Vec<u8>; 2],
+    /// The bytes that are not a whole message yet.
+    partial: BTreeMap<Sender, Vec<u8>>,
     suspensions: usize,
     /// The commands that have no response yet.
     pending: usize,
@@ -39,7 +41,7 @@ fn find(bytes: &[u8], part: &[u8]) -> Option<usize> {
 
 impl Session {
     pub const fn new(runtime: Runtime) -> Session {
-        Session { runtime, partial: [Vec::new(), Vec::new()], suspensions: 0, pending: 0 }
+        Session { runtime, partial: BTreeMap::new(), suspensions: 0, pending: 0 }
     }
 
     pub const fn is_suspended(&self) -> bool {
@@ -59,7 +61,7 @@ impl Session {
     }
 
     pub fn observe(&mut self, sender: Sender, bytes: &[u8]) {
-        let mut partial = std::mem::take(&mut self.partial[sender as usize]);
+        let mut partial = self.partial.remove(&sender).unwrap_or_default();
         partial.extend_from_slice(bytes);
         if self.runtime == Runtime::Node {
             // Its commands are masked, so they are not counted.
@@ -74,7 +76,7 @@ impl Session {
         } {
             rest = &rest[length..];
         }
-        self.partial[sender as usize] = rest.to_vec();
+        self.partial.insert(sender, rest.to_vec());
     }
 
     /// Each of these returns the length of what it has read, or `None` if it needs more bytes.

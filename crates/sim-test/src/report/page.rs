@@ -50,8 +50,8 @@ pub fn grid(results: &Results) -> Value {
 }
 
 impl Outcome {
-    /// Returns the index of the lead for the request of a fact. Another request of the same type may
-    /// come from other code.
+    /// Returns the index of the lead for the request of a fact. Another request of the same type
+    /// may come from other code.
     fn lead_of(&self, fact: &Fact) -> Option<usize> {
         self.leads.iter().position(|lead| {
             lead.request.as_ref().is_some_and(|SentRequest { at, by, kind, .. }| {
