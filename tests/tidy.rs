@@ -279,10 +279,13 @@ fn cyclic(mut uses: Graph) -> Vec<String> {
 /// Returns the folder of each crate in the workspace. That of the core is `.`.
 fn crate_folders() -> Vec<String> {
     let mut folders = Vec::from([".", "sim", "runtime"].map(str::to_owned));
-    for entry in fs::read_dir(root().join("crates")).unwrap() {
-        let entry = entry.unwrap();
-        if entry.path().join("Cargo.toml").exists() {
-            folders.push(format!("crates/{}", entry.file_name().display()));
+    let mut pending = vec!["crates".to_owned()];
+    while let Some(folder) = pending.pop() {
+        if root().join(&folder).join("Cargo.toml").exists() {
+            folders.push(folder);
+        } else if let Ok(entries) = fs::read_dir(root().join(&folder)) {
+            let names = entries.map(|entry| entry.unwrap().file_name());
+            pending.extend(names.map(|name| format!("{folder}/{}", name.display())));
         }
     }
     folders.sort();
@@ -323,12 +326,12 @@ struct Import {
 
 /// The imports that close a cycle. Without them, no crate has one. Do not add to this list.
 const CYCLIC_IMPORTS: &[Import] = &[
-    Import { folder: "crates/sim-check", from: "partition", to: "compaction" },
-    Import { folder: "crates/sim-check", from: "partition", to: "transaction" },
-    Import { folder: "crates/sim-conformance", from: "responses", to: "logs" },
-    Import { folder: "crates/sim-test", from: "report", to: "search" },
-    Import { folder: "crates/sim-test", from: "spec", to: "recording" },
-    Import { folder: "crates/sim-world", from: "connection", to: "hold" },
+    Import { folder: "crates/simulator/invariants", from: "partition", to: "compaction" },
+    Import { folder: "crates/simulator/invariants", from: "partition", to: "transaction" },
+    Import { folder: "crates/simulator/conformance", from: "responses", to: "logs" },
+    Import { folder: "crates/application-tests/runner", from: "report", to: "search" },
+    Import { folder: "crates/application-tests/runner", from: "spec", to: "recording" },
+    Import { folder: "crates/simulator/world", from: "connection", to: "hold" },
 ];
 
 #[test]
@@ -355,9 +358,9 @@ fn large_modules_have_no_import_cycles_inside() {
     let parents = [
         ("runtime/src", "cli"),
         ("runtime/src", "security"),
-        ("crates/clock/src", "linux"),
-        ("crates/isolation/src", "linux"),
-        ("crates/sim-cluster/src", "scenario"),
+        ("crates/processes/clock/src", "linux"),
+        ("crates/processes/isolation/src", "linux"),
+        ("crates/simulator/cluster/src", "scenario"),
     ];
     let mut broken = Vec::new();
     for (folder, parent) in parents {
@@ -468,31 +471,31 @@ fn the_dist_profile_optimizes_every_crate_fully() {
 fn may_be_exempt(name: &str) -> bool {
     let prefixes = [
         "sim/src/command/",
-        "crates/cargo-sim/",
-        "crates/sim-commands/",
+        "crates/commands/cargo-sim/",
+        "crates/commands/simulator/",
         "sim/src/bench/",
         "sim/examples/",
         "sim/src/simulation/",
         "runtime/",
-        "crates/recording/",
-        "crates/sim-live/src/server/",
-        "crates/config-files/src/spring/tests/differential.rs",
-        "crates/sim-cluster/src/scenario/deployment/scan_tests.rs",
-        "crates/clock/",
-        "crates/image/",
-        "crates/isolation/",
-        "crates/ptrace/",
-        "crates/scheduler/",
-        "crates/sim-init/",
-        "crates/logins/",
-        "crates/postgres/src/",
-        "crates/proxy/src/",
-        "crates/stores/",
-        "crates/supervisor/src/",
-        "crates/sim-test/src/",
+        "crates/shared/recording/",
+        "crates/simulator/serve/src/server/",
+        "crates/configuration/files/src/spring/tests/differential.rs",
+        "crates/simulator/cluster/src/scenario/deployment/scan_tests.rs",
+        "crates/processes/clock/",
+        "crates/processes/image/",
+        "crates/processes/isolation/",
+        "crates/processes/ptrace/",
+        "crates/processes/scheduler/",
+        "crates/application-tests/init/",
+        "crates/dependencies/logins/",
+        "crates/dependencies/postgres/src/",
+        "crates/dependencies/proxy/src/",
+        "crates/dependencies/stores/",
+        "crates/dependencies/supervisor/src/",
+        "crates/application-tests/runner/src/",
         "sim/tests/test/",
         "crates/services/",
-        "crates/mutation-",
+        "crates/tools/mutation-",
         "tests/released.rs",
     ];
     prefixes.iter().any(|prefix| name.starts_with(prefix))
@@ -510,7 +513,7 @@ fn only_command_lines_and_drivers_read_the_environment() {
     }
     report("no exemption from determinism here", &broken);
     assert!(may_be_exempt("sim/src/command/sweep.rs"));
-    assert!(!may_be_exempt("crates/sim-world/src/lib.rs") && !may_be_exempt("src/rng.rs"));
+    assert!(!may_be_exempt("crates/simulator/world/src/lib.rs") && !may_be_exempt("src/rng.rs"));
 }
 
 /// The crates with I/O that `seedlog-sim-judge` depends on, and what it may import from each. These
@@ -559,7 +562,7 @@ fn impure_paths(text: &str) -> Vec<String> {
 #[test]
 fn the_judge_imports_nothing_that_does_io() {
     let mut broken = Vec::new();
-    for file in files("crates/sim-judge/src", "rs") {
+    for file in files("crates/application-tests/judge/src", "rs") {
         let found = impure_paths(&without_tests(&file).unwrap_or_default());
         broken.extend(found.iter().map(|path| format!("{}: {path}", file.display())));
     }

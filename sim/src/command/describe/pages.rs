@@ -12,7 +12,7 @@ use super::entry::{Entry, Kind, Section, sections};
 
 const KEYS_PAGE: &str = "docs/reference/seedlog-toml.md";
 const SCHEMA_FILE: &str = "docs/reference/seedlog.schema.json";
-const WORDING_FILE: &str = "crates/catalog/src/cause/generated.rs";
+const WORDING_FILE: &str = "crates/shared/catalog/src/cause/generated.rs";
 /// The most values of a key that its row lists.
 const MAX_LISTED: usize = 8;
 const END: &str = "<!-- end generated -->";
@@ -120,7 +120,7 @@ fn keys() -> Block {
     let _ = writeln!(
         text,
         "## Keys of the cluster\n\nThe other keys at the top level are those of a \
-         [scenario](../../crates/sim-cluster/src/scenario/language.md): {}.",
+         [scenario](../../crates/simulator/cluster/src/scenario/language.md): {}.",
         Vec::from_iter(others).join(", ")
     );
     Block { page: KEYS_PAGE, name: "keys", text }
