@@ -48,20 +48,20 @@ pub struct TestArgs {
     pub kafka: Option<String>,
     /// Print the result of every fault, and how many were covered at each request. After a
     /// violation, also print the table of classes.
-    #[arg(long, short, help_heading = "Reports")]
+    #[arg(long, short)]
     pub verbose: bool,
     /// Print the result as one JSON object.
-    #[arg(long, help_heading = "Reports")]
+    #[arg(long)]
     pub json: bool,
     /// Write the result as JUnit XML.
-    #[arg(long, value_name = "FILE", help_heading = "Reports")]
+    #[arg(long, value_name = "FILE")]
     pub junit: Option<PathBuf>,
     /// Write an HTML page that follows an affected record, or shows what was tested.
-    #[arg(long, value_name = "FILE", help_heading = "Reports")]
+    #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
     /// Save the trials without their secrets. `sim replay FILE` then prints the report without the
     /// application.
-    #[arg(long, value_name = "FILE", help_heading = "Reports")]
+    #[arg(long, value_name = "FILE")]
     pub record: Option<PathBuf>,
     #[command(flatten)]
     pub spec: Spec,
@@ -69,12 +69,10 @@ pub struct TestArgs {
     pub options: SearchOptions,
     /// Run only part I of N of the plan, counted from 1, such as `2/8`. `auto` works as in a sweep.
     #[arg(long, value_name = "I/N", value_parser = shard, conflicts_with = "replay")]
-    #[arg(help_heading = "Search")]
     pub shard: Option<ShardChoice>,
     /// Continue an interrupted search without the faults that it has tested. The search prints
     /// this value. Start without it after you change the application.
     #[arg(long, value_name = "PROGRESS", conflicts_with_all = ["replay", "is_try", "shard"])]
-    #[arg(help_heading = "Search")]
     pub resume: Option<Resume>,
 }
 

@@ -15,21 +15,21 @@ Usage: sim test [OPTIONS] -- COMMAND   Test a command, such as python billing.py
        sim test [OPTIONS] [FILE]       Run a test file [default: seedlog.toml]
        sim init -- COMMAND             Write seedlog.toml for a command
 
+  --try              Send one input, and show what it causes
   --isolate          Redirect addresses such as kafka:9092, and block the rest
-  --input TOPIC      The topic that it reads [default: found in a first run]
-  --output TOPIC     A topic that it writes [default: found in a first run]
+  --input TOPIC      What it reads; also --output [default: discovered]
   --value TEMPLATE   A valid input with a unique ID, such as '{\"id\":\"{token}\"}'
   --schema FILE      The Avro, Protobuf or JSON Schema of the inputs
+  --image NAME       Run it in its container image
   --env NAME=VALUE   Set a variable, such as 'BROKERS={bootstrap}'
-  --postgres [FILE]  Give it a database; also --mysql, --mongodb and --redis
+  --postgres [FILE]  Give it a database; or --mysql, --mongodb, --redis, --s3
   --http NAME        Give it a stub of an API, at the URL {NAME}
   --claim CLAIMS     What must hold, as in lost=0,duplicated=0 [default: lost=0]
   --budget TIME      How long to search, or `full` for all faults [default: 2m]
   --faults CLASSES   The faults to test, such as deploys,crashes or all
   --replay FILE      Repeat a saved failure; with --debug, in your debugger
-  --html FILE        Write the report as a page
 
-Run sim test --help for all options, and sim describe for faults and causes.
+See sim test --help for reports and other options, and sim describe for causes.
 Exit codes: 0 held, 1 violated, 2 invalid usage, 3 undecided
 ";
 
@@ -39,6 +39,11 @@ Essential faults:
   minimum for a pass, such as a crash just after a commit. They run first, and a
   test that misses one is undecided. A few random chains of several faults run
   with them. The other faults and further chains use the rest of the budget.
+
+Your own rules:
+  A test file can also have steps, such as two withdrawals at the same time, and
+  invariants, which are SQL queries that must return no row. They have no
+  options. See docs/how-to/test-your-own-rules.md.
 
 Identifiers:
   `sim describe` lists the faults and causes that --skip takes, and the reasons
@@ -57,6 +62,59 @@ Examples:
   sim test --input orders --check './list-paid {dir}/db' -- ./pay {dir}/db
   sim test billing.toml --faults load,deploys --claim lost=0,duplicated=0
   sim test --replay billing-1.toml";
+
+/// The options for one task.
+struct Group {
+    heading: &'static str,
+    /// Their long names, separated by spaces.
+    options: &'static str,
+}
+
+/// The groups of `--help`, in the order in which users need them.
+const GROUPS: &[Group] = &[
+    Group {
+        heading: "Start the application",
+        options: "try isolate image env env-file template setup instances liveness",
+    },
+    Group {
+        heading: "Describe its inputs",
+        options: "input value key header schema key-schema input-records input-file input-http \
+                  preload count",
+    },
+    Group {
+        heading: "Give it databases and APIs",
+        options: "postgres mysql mongodb redis s3 http",
+    },
+    Group { heading: "State what must hold", options: "claim output output-file check reset" },
+    Group {
+        heading: "Choose the faults",
+        options: "budget faults skip keep-going upgrade grace-period seed",
+    },
+    Group { heading: "Repeat a failure", options: "replay debug exact kafka" },
+    Group { heading: "Write reports", options: "verbose html json junit record" },
+    Group {
+        heading: "Ignore what is not an output",
+        options: "ignore-topic ignore-table ignore-field ignore-call ignore-file ignore-process \
+                  ignore-error",
+    },
+    Group {
+        heading: "Less common: inputs",
+        options: "input-command send-command token-field framing time-step",
+    },
+    Group {
+        heading: "Less common: connections",
+        options: "host port tcp scram-password password-file idempotency-header http-failure \
+                  allow-remote",
+    },
+    Group {
+        heading: "Less common: images",
+        options: "entrypoint user workdir hostname volume stop-signal init",
+    },
+    Group {
+        heading: "Less common: the search",
+        options: "jobs shard resume reruns idle setup-timeout clock plain-start set",
+    },
+];
 
 /// Returns whether a command line that asks for help asks for that of `sim test -h`.
 pub fn is_short(words: &[OsString]) -> bool {
@@ -82,10 +140,21 @@ pub fn wrap(text: &str, width: usize) -> String {
 /// Completes the text of `--help`.
 pub fn with_details(command: Command) -> Command {
     let about = command.get_long_about().map(ToString::to_string).unwrap_or_default();
-    command.long_about(wrap(&about, WIDTH)).after_long_help(DETAILS).mut_args(|option| {
+    let mut command = command.long_about(wrap(&about, WIDTH)).after_long_help(DETAILS);
+    command = command.mut_args(|option| {
         let help = option.get_long_help().or(option.get_help()).map(ToString::to_string);
         option.long_help(wrap(&help.unwrap_or_default(), WIDTH - INDENT))
-    })
+    });
+    for Group { heading, options } in GROUPS {
+        for (order, name) in options.split(' ').enumerate() {
+            let option = command.get_arguments().find(|option| option.get_long() == Some(name));
+            let id = option.expect("each option of a group exists").get_id().clone();
+            // This moves the option to the end, and headings appear in the order of the options.
+            command =
+                command.mut_arg(id, |option| option.help_heading(*heading).display_order(order));
+        }
+    }
+    command
 }
 
 #[cfg(test)]
@@ -103,5 +172,16 @@ mod tests {
         for option in SHORT.split([' ', ',', '\n']).filter(|word| word.starts_with("--")) {
             assert!(long.contains(option), "{option}");
         }
+    }
+
+    #[test]
+    fn each_option_is_in_a_group_and_the_groups_are_in_order() {
+        let mut command = with_details(TestArgs::augment_args(Command::new("test")));
+        for option in command.get_arguments().filter(|option| !option.is_positional()) {
+            assert!(option.get_help_heading().is_some(), "add {option:?} to GROUPS");
+        }
+        let long = command.render_long_help().to_string();
+        let starts = GROUPS.iter().map(|group| long.find(&format!("\n{}:\n", group.heading)));
+        assert!(starts.map(Option::unwrap).is_sorted(), "{long}");
     }
 }

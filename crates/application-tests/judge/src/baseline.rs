@@ -273,7 +273,7 @@ impl Baseline {
     ) -> Result<Baseline, Unrepeatable> {
         let model = Model::new(runs, count, &scope);
         let judged = model.outputs(runs, &scope);
-        let steps = model.topics_with(TopicRole::Step).collect_tree();
+        let steps = model.topics_with(TopicRole::Intermediate).collect_tree();
         let normal = NormalRuns {
             runs,
             count,

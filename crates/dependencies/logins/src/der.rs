@@ -1,20 +1,15 @@
-//! Writes DER, the encoding of certificates, and its text form PEM.
+//! Writes DER, the encoding of trust stores, and its text form PEM.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
 pub const INTEGER: u8 = 2;
-pub const BIT_STRING: u8 = 3;
 pub const OCTET_STRING: u8 = 4;
 const OBJECT_ID: u8 = 6;
-pub const UTF8_STRING: u8 = 12;
-pub const UTC_TIME: u8 = 23;
 const SEQUENCE: u8 = 0x30;
 pub const SET: u8 = 0x31;
-/// The number of a field is added to these tags.
-pub const IMPLICIT: u8 = 0x80;
+/// The number of a field is added to this tag.
 pub const EXPLICIT: u8 = 0xa0;
-pub const TRUE: &[u8] = &[1, 1, 0xff];
 
 pub fn value(tag: u8, content: &[u8]) -> Vec<u8> {
     if let Ok(length @ ..0x80) = u8::try_from(content.len()) {
@@ -30,10 +25,6 @@ pub fn value(tag: u8, content: &[u8]) -> Vec<u8> {
 
 pub fn sequence(items: &[&[u8]]) -> Vec<u8> {
     value(SEQUENCE, &items.concat())
-}
-
-pub fn bit_string(bytes: &[u8]) -> Vec<u8> {
-    value(BIT_STRING, &[&[0], bytes].concat())
 }
 
 pub fn object_id(numbers: &[u32]) -> Vec<u8> {

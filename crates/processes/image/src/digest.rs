@@ -3,6 +3,7 @@
 use std::fmt::{self, Display, Formatter};
 use std::io::{self, Read};
 
+use data_encoding::HEXLOWER;
 use ring::digest::{Context, SHA256};
 
 use crate::error::Error;
@@ -29,7 +30,7 @@ impl Digest {
     }
 
     fn encode(digest: ring::digest::Digest) -> Digest {
-        Digest(digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
+        Digest(HEXLOWER.encode(digest.as_ref()))
     }
 
     pub fn hex(&self) -> &str {

@@ -1,5 +1,6 @@
 //! Varints, Confluent's framing, and Protobuf without a schema.
 
+use data_encoding::HEXLOWER;
 use prost_reflect::prost::encoding::{decode_varint, encode_varint};
 use serde_json::{Map, Value};
 
@@ -78,6 +79,6 @@ fn delimited(bytes: &[u8], depth: usize, budget: &mut Budget) -> Option<Value> {
     }
     budget.consume(bytes.len(), depth).ok()?;
     let text = text.filter(|text| text.chars().all(|c| !c.is_control() || c.is_whitespace()));
-    let hex = || bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex = || HEXLOWER.encode(bytes);
     Some(Value::String(text.map_or_else(hex, str::to_owned)))
 }

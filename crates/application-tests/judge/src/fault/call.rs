@@ -2,6 +2,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
+use schemars::JsonSchema;
 use seedlog_catalog::stores::{StoreKind, store_named};
 use serde::{Deserialize, Serialize};
 
@@ -11,23 +12,33 @@ use crate::call::Call;
 /// Follows the operation of a point that has only the reads that lock rows.
 const LOCKING: &str = " with a lock";
 
-/// The calls at which a fault fires. Replay files store this.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+/// A call to a database or an API.
+// Replay files store this, so fields can only be added.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(rename = "test.fault.call")]
 pub struct CallPoint {
+    /// The name of the store or the API, such as `PostgreSQL`.
     pub dependency: String,
+    /// The kind of call, such as `UPDATE accounts`.
     pub operation: String,
     /// Which of several such calls for one input it is, if not the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub occurrence: Option<usize>,
 }
 
-/// The request before which the second handler of a race stops. Replay files store this.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+/// The request at which a race stops a second handler, so that the delayed one can finish first.
+// Replay files store this, so fields can only be added.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(rename = "test.fault.other")]
 pub struct OtherHandler {
+    /// The process of that handler.
     pub process: String,
+    /// The request, such as `COMMIT`.
+    #[schemars(with = "String")]
     pub request: Target,
+    /// The call that the request belongs to, with the keys of `[test.fault.call]`.
     pub call: CallPoint,
 }
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
-use super::{Action, Fault};
+use super::Fault;
 
 /// The order is that of the report.
 #[derive(
@@ -57,38 +57,6 @@ impl Class {
             Class::Outages => 5,
             Class::BadRecords => 6,
             Class::Operations => 7,
-        }
-    }
-}
-
-impl Action {
-    pub const fn class(self) -> Class {
-        use Action::*;
-        match self {
-            SteadyInput
-            | Backlog
-            | LargeBatches
-            | Compression
-            | EmptyHeader
-            | CommittedTransactions
-            | SmallBatches
-            | RepeatedHeaders
-            | SkewedKeys => Class::Load,
-            Terminate | Join | RollingReplacement | ScaleOutAndIn | BrokerRestart
-            | ElectionInBacklog | Upgrade | Rollback => Class::Deploys,
-            Race | Lag => Class::Races,
-            Kill | HoldAndKill | Downtime | Pause | LongPause | BrokerCrash | DatabaseCrash => {
-                Class::Crashes
-            }
-            FatalError | ServerError | LoseResponse | Overtake | Rebalance | RetriableError
-            | Failover | Hold | HoldAll | SlowBroker | RepeatedError | Fence | DelayedFailover
-            | SerializationFailure | HttpError | Disconnect | SlowResponse | LockTimeout
-            | UnknownCommit | PartialFailure | Slow => Class::Errors,
-            Outage | RegistryOutage | ReadOnly | LongOutage | KafkaOutage | Silence
-            | KafkaSilence | SlowCall | QuietPeriod | ReplacedPrimary => Class::Outages,
-            MalformedRecord | EmptyRecord | NullRecord | LargeRecord => Class::BadRecords,
-            AddPartitions | ExpireOffsets | CompactedInput | AbortedTransactions
-            | RepeatedInput | Retention => Class::Operations,
         }
     }
 }

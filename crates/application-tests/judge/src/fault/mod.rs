@@ -14,13 +14,15 @@ mod model;
 mod parse;
 pub mod records;
 mod state;
+mod table;
 
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use seedlog::message::Api;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use strum::VariantArray as _;
 
-pub use self::action::Action;
 pub use self::call::{CallPoint, OtherHandler};
 pub use self::class::Class;
 pub use self::defect::{Defect, MAX_PADDED_BYTES};
@@ -33,6 +35,7 @@ pub use self::model::{
 pub use self::parse::InvalidFault;
 pub use self::records::RecordFault;
 pub use self::state::{InputState, Written};
+pub use self::table::Action;
 use crate::call::{Operation, Protocol};
 
 /// The requests that move records or offsets, the most promising first.
@@ -71,32 +74,46 @@ const SLOW_MILLIS: u64 = 500;
 /// The time between SIGTERM and SIGKILL in a deploy, which is the default of Kubernetes.
 pub const DEPLOY_GRACE: Duration = Duration::from_secs(30);
 
-/// Replay files store this, so fields and variants can only be added.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+/// One fault of a replay file. `sim test` writes these tables after a failure.
+// Replay files store this, so fields can only be added.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[schemars(rename = "test.fault")]
 pub struct Fault {
+    /// The kind of fault. `sim describe --kind fault` lists them. A workload comes before the
+    /// faults that happen under it.
+    #[schemars(with = "String", extend("enum" = Action::VARIANTS))]
     pub action: Action,
+    /// The process that gets it.
     pub process: String,
+    /// Whether it fires before the request takes effect, after that, or at a commit that passes an
+    /// input with an unacknowledged output [default: before].
     #[serde(default)]
+    #[schemars(with = "String", extend("enum" = [When::Before, When::After, When::EarlyCommit]))]
     pub when: When,
+    /// The request at which it fires, such as `Produce`, `OffsetCommit`, `SQL` or `COMMIT`. Most
+    /// actions need one.
     #[serde(default, skip_serializing_if = "Target::is_none")]
+    #[schemars(with = "String")]
     pub request: Target,
+    /// The topic to which it applies.
     pub topic: Option<String>,
+    /// The partition to which it applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partition: Option<i32>,
-    /// It waits until its round has this many inputs, and until the fault before it has fired.
+    /// How many inputs of the round are sent first. A fault also waits for the one before it.
     #[serde(default)]
     pub after_inputs: usize,
-    /// The number of matching calls, or of requests to the registry, that pass before it fires.
+    /// How many matching requests or calls pass first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_requests: Option<u64>,
-    /// Whether no further input arrives until the application has recovered.
+    /// Whether no input follows until the application has recovered.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub last: bool,
     /// The number of requests that a repeated error, a partial failure or a race hits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempts: Option<u64>,
-    /// How long an outage, a pause or steady input lasts, or the time between SIGTERM and SIGKILL.
+    /// How long it lasts, or the time between SIGTERM and SIGKILL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seconds: Option<u64>,
     /// Whether it waits until the application has recovered from the faults before it.
@@ -105,15 +122,16 @@ pub struct Fault {
     /// The status with which an HTTP service fails.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<u16>,
+    /// The call to a database or an API at which it fires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub call: Option<CallPoint>,
     /// The store that crashes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
-    /// The state of an input that made a kill harmful. The kill waits for it.
+    /// The state of an input that a kill waits for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<InputState>,
-    /// The number of inputs in a backlog.
+    /// The number of inputs in a backlog. With 0, a `downtime` leaves none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inputs: Option<usize>,
     /// The size to which records are padded.
@@ -122,16 +140,16 @@ pub struct Fault {
     /// The number of partitions of each input topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<i32>,
-    /// Where a race stops another handler, so that the delayed one can finish first.
+    /// Where a race stops another handler.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other: Option<Box<OtherHandler>>,
     /// Whether the next step of an entity may go to another partition while a handler is delayed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overlaps_steps: bool,
-    /// The name of the error that Kafka returns, instead of the usual one for the request.
+    /// The retriable error that Kafka returns, such as NOT_COORDINATOR.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// How late a message is.
+    /// How late `hold` makes one message, or `slow` each response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub millis: Option<u64>,
 }

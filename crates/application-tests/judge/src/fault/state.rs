@@ -2,14 +2,21 @@
 
 use std::fmt::{self, Display, Formatter};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Replay files store this.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+/// The state of an input that made a kill harmful.
+// Replay files store this, so fields can only be added.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema,
+)]
 #[serde(deny_unknown_fields)]
+#[schemars(rename = "test.fault.state")]
 pub struct InputState {
+    /// How many of its outputs are written.
+    #[schemars(with = "String", extend("enum" = [Written::None, Written::Some, Written::All]))]
     pub written: Written,
-    /// Whether a commit of offsets has passed the input.
+    /// Whether a commit of offsets has passed it.
     pub committed: bool,
 }
 

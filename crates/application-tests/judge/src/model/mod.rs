@@ -52,7 +52,15 @@ pub struct Assignment {
 
 impl Display for Assignment {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {} ({})", self.subject, self.role, self.rule.id())
+        // These are the words of the `topics` row. JSON keeps the released ones.
+        let role = if self.rule == Rule::ConsumedTopic {
+            "intermediate"
+        } else if matches!(self.rule, Rule::StateTopic | Rule::FrameworkTopic) {
+            "internal"
+        } else {
+            self.role
+        };
+        write!(f, "{}: {role} ({})", self.subject, self.rule.id())
     }
 }
 

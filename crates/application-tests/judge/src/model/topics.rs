@@ -14,8 +14,9 @@ use crate::scope::Scope;
 pub enum TopicRole {
     Input,
     Output,
-    /// It lies between two steps of the application, so only a loss counts.
-    Step,
+    /// The application writes and consumes it, so only a loss counts.
+    #[strum(serialize = "step")]
+    Intermediate,
     State,
     Bookkeeping,
     Ignored,
@@ -106,7 +107,7 @@ pub fn role_of(
     } else if let Some(choice) = internal_role(history, topic) {
         choice
     } else if is_countable && is_consumed(history, topic) {
-        Choice::new(TopicRole::Step, Rule::ConsumedTopic)
+        Choice::new(TopicRole::Intermediate, Rule::ConsumedTopic)
     } else if is_countable {
         Choice::new(TopicRole::Output, Rule::TokensInTopic)
     } else if history.inputs().iter().any(|trace| trace.partition.topic == *topic) {

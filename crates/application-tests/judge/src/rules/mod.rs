@@ -35,7 +35,7 @@ rules! {
     IgnoredTopic:
         "`--ignore-topic` names it.";
     TokensInTopic:
-        "Each input has as many records there in both runs, so they can be counted.";
+        "Both runs without faults wrote the same number of records there for each input.";
     ConsumedTopic:
         "The application consumes what it wrote there, and may remove duplicates later.";
     UncountableTopic:
@@ -47,11 +47,11 @@ rules! {
         "A framework keeps offsets or heartbeats under this name, and at most half of the \
          inputs reach it.";
     DeadLetterName:
-        "Frameworks give such names to dead-letter topics. It replaces an output only after a \
-         failure.";
+        "Frameworks give such names to dead-letter topics. It replaces an output after a failure, \
+         or if it is an exact copy of the input.";
     FailureName:
         "The name says that it keeps failed inputs, and not a log of them. It replaces an \
-         output only after a failure.";
+         output after a failure, or if it is an exact copy of the input.";
     RetryName:
         "An input must continue from a retry topic, so something has to read it.";
     RejectionName:
@@ -90,7 +90,7 @@ rules! {
     UnstableField:
         "It varies without faults, so its value is not compared.";
     StatusField:
-        "A row is unfinished until its status has a value with which rows end without faults.";
+        "A row is finished once its status has a final value, as seen in the runs without faults.";
     RetryField:
         "It says how a row was processed, so a retry may change it.";
     WindowField:

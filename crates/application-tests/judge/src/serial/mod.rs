@@ -179,7 +179,7 @@ impl SerialOutcomes {
                 }
             }
         }
-        let step_topics = model.topics_with(TopicRole::Step).collect_tree();
+        let step_topics = model.topics_with(TopicRole::Intermediate).collect_tree();
         for (position, tally) in tallies {
             let step =
                 StepOutcomes { successes: tally.successes(&step_topics), usual: tally.usual() };

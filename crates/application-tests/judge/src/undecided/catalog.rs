@@ -186,7 +186,7 @@ catalog! {
         ExtraWrite: "After a fault, a destination got a write that belongs to no input.",
             "It may be a duplicate with a newly generated ID. Include the input's ID in the write.";
         WriteForNonRecord:
-            "A write belongs to no input, and came while only the format of the inputs differed.",
+            "When inputs came in another format, such as a transaction, a write belonged to none.",
             "The client may pass transaction markers to your handler. Skip control records, or \
              upgrade the client.";
         VaryingWrites: "The number of writes for an input varies, or only some inputs have one.",
@@ -348,7 +348,8 @@ catalog! {
         UnfinishedWork:
             "Work was left unfinished, and the application may be waiting for a lease or a timer.",
             "Set `--idle` above the application's longest lease or retry delay. If a health check \
-             would restart it in production, pass `--skip stuck`.";
+             would restart it in production, pass `--liveness`, or `--skip stuck` if that check is \
+             not HTTP.";
         NeededRestart: "After a fault, the application continued only when the test restarted it.",
             "Read the end of the log for the call that it waited for. Give every call a timeout, \
              or exit after an error.";

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
+use data_encoding::HEXLOWER_PERMISSIVE as HEX;
 use seedlog::config::suggestion;
 use seedlog::ids::TopicName;
 use strum::{EnumString, VariantNames};
@@ -78,16 +79,13 @@ pub struct Values {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Template(Vec<Part>);
 
-fn unhex(text: &str) -> Option<Vec<u8>> {
-    let byte = |at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
-    (0..text.len()).step_by(2).map(byte).collect()
-}
-
 /// Parses the text between two braces. Returns `None` if it is not a placeholder.
 fn parse_part(text: &str, topics: &[TopicName]) -> Result<Option<Part>, PlaceholderError> {
     let (name, argument) = text.split_once(':').map_or((text, None), |(name, it)| (name, Some(it)));
     let literal = match (name, argument) {
-        ("hex", Some(digits)) => Some(unhex(digits).ok_or(PlaceholderError::Hex)?),
+        ("hex", Some(digits)) => {
+            Some(HEX.decode(digits.as_bytes()).map_err(|_| PlaceholderError::Hex)?)
+        }
         ("env", Some(name)) => {
             Some(std::env::var(name).map_err(|_| PlaceholderError::UnsetVariable)?.into())
         }
@@ -247,7 +245,7 @@ impl Part {
         let input = topic.map_or(values.number, |topic| values.first_number + topic);
         let number = match variable {
             Variable::Uuid if notation == Notation::Bytes => {
-                return unhex(&uuid(input).replace('-', "")).unwrap_or_default();
+                return HEX.decode(uuid(input).replace('-', "").as_bytes()).unwrap_or_default();
             }
             Variable::Uuid => return uuid(input).into(),
             Variable::Token => to_i64(token_number(input)),

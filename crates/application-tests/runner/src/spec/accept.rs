@@ -2,6 +2,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
+use schemars::JsonSchema;
 use seedlog::config::suggestion;
 use serde::{Deserialize, Serialize, Serializer};
 use strum::VariantArray as _;
@@ -13,21 +14,28 @@ use crate::diagnosis::{AffectedInput, Cause, Diagnosis};
 use crate::fault::{Action, Class, Fault, main_fault};
 use crate::verdict::Violation;
 
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+/// One failure that does not fail the test.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(rename = "test.accept", extend("required" = ["cause", "reason"]))]
 pub struct Accepted {
+    /// The identifier of its cause, or several. `sim describe --kind cause` lists them.
     #[serde(deserialize_with = "one_or_many", serialize_with = "one_without_list")]
     cause: Vec<String>,
-    /// A file, with or without a line.
+    /// `FILE:LINE`, or `FILE` for any line. An entry without it matches only failures without a
+    /// place.
     place: Option<String>,
-    /// The outputs that may be affected, as the report names them. Without any, all may be.
+    /// The topics, tables or routes that may be affected, as the report names them [default: all].
     #[serde(default, deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     output: Vec<String>,
-    /// The calls that may have failed, such as `INSERT payments`. Without any, all may have.
+    /// The call that has failed, such as `INSERT payments`, or several [default: any].
+    #[schemars(with = "Option<Vec<String>>")]
     call: Option<Calls>,
-    /// Kinds or classes of faults. Only an entry for a broadcast has none.
+    /// One or more faults or classes of faults. `sim describe --kind fault` lists them. Only an
+    /// entry for a broadcast has none.
     #[serde(default, deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     fault: Vec<String>,
+    /// Why you tolerate it. It must not be empty.
     #[serde(default)]
     reason: String,
 }

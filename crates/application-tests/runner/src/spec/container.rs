@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use nix::sys::signal::Signal;
+use schemars::JsonSchema;
 use seedlog::collections::CollectTree as _;
 use serde::{Deserialize, Serialize};
 
@@ -15,21 +16,8 @@ use super::upgrade::Words;
 use super::{SearchOptions, Test, one_or_many};
 use crate::secrets::{Secret, in_document};
 
-const HEADING: &str = "Images";
 const MAX_GRACE_PERIOD: Duration = Duration::from_hours(24);
 const MAX_SECRET_BYTES: u64 = 1 << 20;
-/// The keys of [`ContainerOptions`].
-pub const CONTAINER_KEYS: [&str; 9] = [
-    "image",
-    "entrypoint",
-    "user",
-    "workdir",
-    "hostname",
-    "volume",
-    "stop-signal",
-    "init",
-    "grace-period",
-];
 
 /// They have the meanings of the options of `docker run`. Only `grace_period` needs no image.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -38,55 +26,61 @@ pub const CONTAINER_KEYS: [&str; 9] = [
 pub struct ContainerOptions {
     /// Run the application in an image: an OCI layout, the archive of `docker save`, or a name that
     /// Docker or Podman has. A command replaces the image's CMD. Implies --isolate.
-    #[arg(long, value_name = "ARCHIVE|NAME", help_heading = HEADING)]
+    #[arg(long, value_name = "ARCHIVE|NAME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
     /// Replace the image's ENTRYPOINT, and drop its CMD.
-    #[arg(long, value_name = "COMMAND", help_heading = HEADING)]
+    #[arg(long, value_name = "COMMAND")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub entrypoint: Option<Words>,
     /// Replace the image's USER.
-    #[arg(long, value_name = "USER[:GROUP]", help_heading = HEADING)]
+    #[arg(long, value_name = "USER[:GROUP]")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// Replace the image's WORKDIR.
-    #[arg(long, value_name = "PATH", help_heading = HEADING)]
+    #[arg(long, value_name = "PATH")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub workdir: Option<String>,
     /// The host name, such as `billing-{instance}` for a StatefulSet [default: new at each start].
-    #[arg(long, value_name = "TEMPLATE", help_heading = HEADING)]
+    #[arg(long, value_name = "TEMPLATE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hostname: Option<String>,
     /// A directory that outlasts a restart: `/data` for each instance, `NAME:/data` for all, or
     /// `./config:/etc/app` for a copy of your files. Can be repeated.
-    #[arg(long, value_name = "[SOURCE:]PATH", help_heading = HEADING)]
+    #[arg(long, value_name = "[SOURCE:]PATH")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub volume: Vec<String>,
     /// Replace the image's STOPSIGNAL.
-    #[arg(long, value_name = "SIGNAL", help_heading = HEADING)]
+    #[arg(long, value_name = "SIGNAL")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stop_signal: Option<String>,
     /// Let the stop signal end a program that has no handler for it, as `docker run --init` does.
-    #[arg(long, help_heading = HEADING)]
+    #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub init: bool,
     /// The time between SIGTERM and SIGKILL, as in `terminationGracePeriodSeconds` or
     /// `stop_grace_period` [default: 30s in a deploy].
-    #[arg(long, value_name = "TIME", help_heading = "Configuration")]
+    #[arg(long, value_name = "TIME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub grace_period: Option<String>,
 }
 
-/// A `[[test.setup]]` table.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+/// A job that runs once before the trials, such as a migration. These tables replace the command in
+/// `setup`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(rename = "test.setup")]
 pub struct SetupJob {
+    /// What messages call it.
     pub name: String,
+    /// The command of the job.
     #[serde(default, deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub command: Vec<String>,
+    /// Its own environment variables, as `NAME=TEMPLATE`.
     #[serde(default, deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub env: Vec<String>,
     #[serde(flatten)]
+    #[schemars(skip)]
     pub container: ContainerOptions,
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 
+use schemars::JsonSchema;
 use seedlog_stores::POSTGRES;
 use serde::{Deserialize, Serialize};
 
@@ -64,16 +65,29 @@ enum Statuses {
     ByInput(Vec<u16>),
 }
 
-/// A route as a file has it.
-#[derive(Deserialize, Serialize)]
+/// The response of an HTTP stub to some calls, and their effect. The first table that matches a
+/// call applies.
+#[derive(Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct RouteTable {
+#[schemars(rename = "test.route")]
+pub(super) struct RouteTable {
+    /// The name of the API [default: all].
     http: Option<String>,
+    /// A method and a path, in which `*` is one segment.
     request: String,
+    /// Whether a call is no output, changes nothing when it is repeated, or takes effect each time
+    /// [default: by the method].
+    #[schemars(with = "Option<String>")]
+    #[schemars(extend("enum" = [Effect::Read, Effect::Idempotent, Effect::Write]))]
     effect: Option<Effect>,
+    /// The status of the response, or the statuses that inputs get in turn [default: 200].
+    #[schemars(with = "Option<Vec<u16>>", extend("type" = ["integer", "array"]))]
     status: Option<Statuses>,
+    /// The body of the response. `{token}` and `{uuid}` are those of the call.
     body: Option<String>,
+    /// The body of a failure with status 200, or `elasticsearch`.
     failure: Option<String>,
+    /// The headers of the response.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     headers: BTreeMap<String, String>,
 }

@@ -8,50 +8,12 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer, Error, ValueDeserializer};
 
-use super::container::{CONTAINER_KEYS, ContainerOptions, SetupJob};
+use super::container::{ContainerOptions, SetupJob};
 use super::error::SpecError;
+use super::keys::keys_of;
 use super::upgrade::{Upgrade, Words};
 use super::{SearchOptions, Spec};
 use crate::claim::Kind;
-
-/// The keys of `[test]` that belong to [`SearchOptions`].
-pub const OPTION_KEYS: &[&str] = &[
-    "accept",
-    "containers",
-    "liveness",
-    "s3",
-    "setup",
-    "setup-timeout",
-    "output-file",
-    "upgrade",
-    "one-of",
-    "step",
-    "invariant",
-    "ignore-file",
-    "ignore-error",
-    "env-file",
-    "password-file",
-    "isolate",
-    "hosts",
-    "scram-password",
-    "mysql",
-    "mongodb",
-    "redis",
-    "http-failure",
-    "faults",
-    "keep-going",
-    "skip",
-    "ignore-topic",
-    "ignore-call",
-    "ignore-process",
-    "clock",
-    "plain-start",
-    "schedule-seed",
-    "start-time",
-    "trial",
-    "exact",
-    "reruns",
-];
 
 #[derive(Deserialize)]
 struct Root<T> {
@@ -117,7 +79,7 @@ fn take_upgrades(test: &mut DeTable<'_>) -> Result<BTreeMap<String, Words>, Erro
 fn take_container(table: &mut Spanned<DeValue<'_>>) -> Result<ContainerOptions, Error> {
     let options = ContainerOptions::deserialize(ValueDeserializer::from(table.clone()))?;
     if let DeValue::Table(table) = table.get_mut() {
-        CONTAINER_KEYS.iter().for_each(|key| drop(table.remove(*key)));
+        keys_of::<ContainerOptions>().iter().for_each(|key| drop(table.remove(*key)));
     }
     Ok(options)
 }
@@ -186,7 +148,7 @@ pub fn parse(path: &Path, text: &str) -> Result<File, SpecError> {
         invariant.place = place;
     }
     if let Some(DeValue::Table(test)) = root.get_mut().get_mut("test").map(Spanned::get_mut) {
-        for key in OPTION_KEYS {
+        for key in keys_of::<SearchOptions>() {
             test.remove(*key);
         }
         let upgrades = take_upgrades(test).map_err(describe)?;

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::environment::TemplateArgument;
@@ -17,10 +18,11 @@ pub enum Framing {
     Plain,
 }
 
-/// A `[test.topic.NAME]` table. Its keys override those of `[test]` for one topic.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+/// The format of the inputs of one topic, in place of that in `[test]`.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 #[non_exhaustive]
+#[schemars(rename = "test.topic")]
 pub struct Format {
     pub value: Option<String>,
     pub key: Option<String>,
@@ -30,8 +32,11 @@ pub struct Format {
     pub input_command: Option<String>,
     pub input_records: Option<PathBuf>,
     pub token_field: Option<String>,
+    /// The file with the schema of its values.
     pub schema: Option<String>,
+    /// The file with the schema of its keys.
     pub key_schema: Option<String>,
+    #[schemars(skip)]
     pub framing: Option<Framing>,
 }
 

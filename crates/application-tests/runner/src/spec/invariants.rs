@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use schemars::JsonSchema;
 use seedlog_postgres::sql::{Operand, Token, tokenize};
 use serde::{Deserialize, Serialize};
 
@@ -13,13 +14,21 @@ const MAX_INVARIANTS: usize = 100;
 const PLACEHOLDERS: [&str; 4] = ["{entity}", "{entity:uuid}", "{token}", "{copy}"];
 const MAX_QUERY_BYTES: usize = 64 << 10;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+/// A rule of your own, with a name and exactly one query.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+#[schemars(rename = "test.invariant")]
 pub struct InvariantTable {
+    /// What reports call it.
     name: String,
+    /// A query that must return no row in any committed state.
     never: Option<String>,
+    /// A query that must return no row when the application has recovered and finished its inputs.
     never_at_rest: Option<String>,
+    /// A query that must return a row in at least one trial of a search.
     sometimes: Option<String>,
+    /// Where the query runs: `postgres`, `mysql`, or `all` for an embedded SQLite with all stores,
+    /// topics and calls [default: the only SQL database, or else all].
     store: Option<String>,
     #[serde(skip)]
     pub place: String,

@@ -5,6 +5,7 @@ use std::num::NonZeroU8;
 use std::path::PathBuf;
 
 use clap::Args;
+use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::container::{ContainerOptions, SetupJob};
@@ -64,69 +65,69 @@ pub struct Spec {
     /// The number of different inputs in each topic, or of entities in each sequence of steps. A
     /// trial repeats them with new tokens [default: 200, all lines of the file or command, or 24
     /// entities].
-    #[arg(long, value_name = "N", help_heading = "Inputs")]
+    #[arg(long, value_name = "N")]
     pub count: Option<usize>,
     /// The value of each input. `{token}` is its unique number, `{uuid}` a UUID with that number,
     /// `{index}` counts from 1, `{key}` cycles from 0 to 7, and `{time}` or `{time:iso}` advances
     /// [default: {"id":"{token}","amount":{index}}].
-    #[arg(long, value_name = "TEMPLATE", help_heading = "Inputs")]
+    #[arg(long, value_name = "TEMPLATE")]
     pub value: Option<String>,
     /// The key of each input, or "" for none [default: key-{key}].
-    #[arg(long, value_name = "TEMPLATE", help_heading = "Inputs")]
+    #[arg(long, value_name = "TEMPLATE")]
     pub key: Option<String>,
     /// A header of each input, such as `id={uuid}`. Can be repeated.
-    #[arg(long, value_name = "NAME=TEMPLATE", help_heading = "Inputs")]
+    #[arg(long, value_name = "NAME=TEMPLATE")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub header: Vec<String>,
     /// A file with sample records, as `kcat -C -J` prints them.
-    #[arg(long, value_name = "FILE", help_heading = "Inputs")]
+    #[arg(long, value_name = "FILE")]
     pub input_records: Option<PathBuf>,
     /// A JSON Lines file with one value per line.
-    #[arg(long, value_name = "FILE", help_heading = "Inputs")]
+    #[arg(long, value_name = "FILE")]
     pub input_file: Option<PathBuf>,
     /// A shell command that prints one value per line.
-    #[arg(long, value_name = "COMMAND", help_heading = "Inputs")]
+    #[arg(long, value_name = "COMMAND")]
     pub input_command: Option<String>,
     /// The field that gets the token in a line without `{token}`, such as `order.id` [default: id].
-    #[arg(long, value_name = "FIELD", help_heading = "Inputs")]
+    #[arg(long, value_name = "FIELD")]
     pub token_field: Option<String>,
     /// Fill a topic with records in the form of `kcat -C -J` before the application starts.
-    #[arg(long, value_name = "TOPIC=FILE", help_heading = "Inputs")]
+    #[arg(long, value_name = "TOPIC=FILE")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub preload: Vec<String>,
     /// Advance the event time by this much for each input, and close all windows at the end of a
     /// trial [default: 100ms, if the application seems to have windows].
-    #[arg(long, value_name = "TIME", help_heading = "Inputs")]
+    #[arg(long, value_name = "TIME")]
     pub time_step: Option<String>,
     /// The Avro, Protobuf or JSON Schema of the values of the inputs, or of one topic. `FILE#NAME`
     /// chooses a message. Without a template or samples, values are generated from it.
-    #[arg(long, value_name = "[TOPIC=]FILE", help_heading = "Schemas")]
+    #[arg(long, value_name = "[TOPIC=]FILE")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub schema: Vec<String>,
     /// The schema of the keys of the inputs, in the same form as --schema.
-    #[arg(long, value_name = "[TOPIC=]FILE", help_heading = "Schemas")]
+    #[arg(long, value_name = "[TOPIC=]FILE")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub key_schema: Vec<String>,
     /// Whether encoded inputs start with the ID of their schema [default: whichever the application
     /// accepts].
-    #[arg(long, value_name = "FRAMING", help_heading = "Schemas")]
+    #[arg(long, value_name = "FRAMING")]
     pub framing: Option<Framing>,
     /// Send each input as an HTTP request, such as 'POST /orders', to the port in PORT, SERVER_PORT
     /// and `{http-port}`. After a 2xx response, it must arrive.
-    #[arg(long, value_name = "ROUTE", help_heading = "Inputs from outside Kafka")]
+    #[arg(long, value_name = "ROUTE")]
     pub input_http: Option<String>,
     /// A shell command that gets some inputs on stdin, one per line. After exit code 0, they must
     /// arrive.
-    #[arg(long, value_name = "COMMAND", help_heading = "Inputs from outside Kafka")]
+    #[arg(long, value_name = "COMMAND")]
     pub send_command: Option<String>,
     /// Set an environment variable, such as `BROKERS={bootstrap}` or `REGISTRY={registry}`.
-    #[arg(long, value_name = "NAME=TEMPLATE", help_heading = "Configuration")]
+    #[arg(long, value_name = "NAME=TEMPLATE")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub env: Vec<String>,
     /// Copy a configuration file to `{dir}`, and fill in placeholders such as `{bootstrap}`. With
     /// PATH, the application finds the copy at that relative path, and your file there is not
     /// changed.
-    #[arg(long, value_name = "[PATH=]FILE", help_heading = "Configuration")]
+    #[arg(long, value_name = "[PATH=]FILE")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub template: Vec<String>,
     /// Give each trial a PostgreSQL database at `{postgres}` and DATABASE_URL: on a private server
@@ -134,55 +135,55 @@ pub struct Spec {
     /// outputs.
     #[arg(num_args = 0..=1, default_missing_value = "")]
     #[serde(deserialize_with = "super::stores::file_or_empty")]
-    #[arg(long, value_name = "FILE|URL", help_heading = "Databases and APIs", display_order = 0)]
+    #[arg(long, value_name = "FILE|URL")]
     pub postgres: Option<String>,
     /// A table, a collection or a pattern of keys that is not an output, such as a log of attempts.
     /// A prefix as in `mysql:attempts` names one store.
-    #[arg(long, value_name = "TABLE", value_delimiter = ',', help_heading = "Ignored writes")]
+    #[arg(long, value_name = "TABLE", value_delimiter = ',')]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub ignore_table: Vec<String>,
     /// An API that the application calls at the URL `{NAME}`: a stub that responds with 200 and
     /// `{}`, or your mock at URL. Calls with tokens are outputs. Can be repeated.
-    #[arg(long, value_name = "NAME[=URL]", help_heading = "Databases and APIs")]
+    #[arg(long, value_name = "NAME[=URL]")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub http: Vec<String>,
     /// The header that makes a repeated call have no effect [default: Idempotency-Key].
-    #[arg(long, value_name = "NAME", help_heading = "Databases and APIs")]
+    #[arg(long, value_name = "NAME")]
     pub idempotency_header: Option<String>,
     /// Any running server that the application reaches through a proxy at `{NAME}`.
     /// Read its content with --check. Can be repeated.
-    #[arg(long, value_name = "NAME=HOST:PORT", help_heading = "Databases and APIs")]
+    #[arg(long, value_name = "NAME=HOST:PORT")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub tcp: Vec<String>,
     /// Allow servers and brokers on other machines. The test creates databases or topics there.
     /// Also allow foreign servers, dblink and psql's shell commands in what --postgres loads.
-    #[arg(long, help_heading = "Databases and APIs")]
+    #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_remote: bool,
     /// A shell command that prints the tokens in a database or another sink. Each occurrence
     /// counts. If it prints none, its exit code decides.
-    #[arg(long, value_name = "COMMAND", help_heading = "Other sinks")]
+    #[arg(long, value_name = "COMMAND")]
     pub check: Option<String>,
     /// A shell command that clears the sink before each trial.
-    #[arg(long, value_name = "COMMAND", help_heading = "Other sinks")]
+    #[arg(long, value_name = "COMMAND")]
     pub reset: Option<String>,
     /// How long to wait for a missing output before its input counts as lost [default: 10m with the
     /// simulated clock, and about 4s with the real one].
-    #[arg(long, value_name = "TIME", help_heading = "Search")]
+    #[arg(long, value_name = "TIME")]
     pub idle: Option<String>,
     /// The number of trials at a time [default: as many as the CPU allows].
-    #[arg(long, value_name = "N", help_heading = "Search")]
+    #[arg(long, value_name = "N")]
     pub jobs: Option<usize>,
     /// A fixed port for the first broker, if the application has its address built in. Trials then
     /// run one at a time, with one instance.
-    #[arg(long, help_heading = "Search")]
+    #[arg(long)]
     pub port: Option<u16>,
     /// The seed of the search. It decides the order of threads, their random numbers, and the
     /// chains of faults [default: 1].
-    #[arg(long, help_heading = "Search")]
+    #[arg(long)]
     pub seed: Option<u32>,
     /// Override a key of the cluster's scenario, such as `cluster.brokers=5`.
-    #[arg(long, value_name = "KEY=VALUE", help_heading = "Search")]
+    #[arg(long, value_name = "KEY=VALUE")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub set: Vec<String>,
     /// The working directory of all commands, relative to the file.
@@ -205,13 +206,19 @@ pub struct Spec {
     pub fault: Option<Vec<Fault>>,
 }
 
-#[derive(Clone, Debug, Deserialize, Serialize)]
+/// One process of a pipeline.
+#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(rename = "test.process")]
 pub struct Process {
+    /// What reports and faults call it.
     pub name: String,
+    /// The command that starts it.
     #[serde(default, deserialize_with = "one_or_many")]
     pub command: Vec<String>,
+    /// The number of its instances.
     pub instances: Option<u32>,
+    /// Its own environment variables, as `NAME=TEMPLATE`.
     #[serde(default, deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub env: Vec<String>,
 }
@@ -230,118 +237,113 @@ pub struct SearchOptions {
     pub isolate: bool,
     /// The command that starts the next version of the application. Deploys then also go to that
     /// version and back.
-    #[arg(long, value_name = "COMMAND", help_heading = "Search")]
+    #[arg(long, value_name = "COMMAND")]
     pub(crate) upgrade: Option<Upgrade>,
     /// A probe such as 'GET /health'. An instance that has passed it is restarted after three
     /// failures, 10 s apart. With --isolate, 'GET :9000/health' names a port.
-    #[arg(long, value_name = "ROUTE", help_heading = "Configuration")]
+    #[arg(long, value_name = "ROUTE")]
     pub liveness: Option<String>,
     /// Where an address leads under --isolate, such as `db:5433=postgres`: to `kafka`, `registry`,
     /// a database, a name of --http or --tcp, or a process. With `ignore`, connections are refused
     /// and are not outputs. Can be repeated.
     #[arg(long = "host", alias = "hosts", value_name = "HOST[:PORT]=SERVER")]
-    #[arg(help_heading = "Configuration")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<String>,
     /// The password with which the application logs in to Kafka with SCRAM. `{env:NAME}` reads it
     /// from a variable. SASL/PLAIN works with any password.
-    #[arg(long, value_name = "PASSWORD", help_heading = "Configuration")]
+    #[arg(long, value_name = "PASSWORD")]
     pub scram_password: Option<String>,
     /// A configuration file of the application that has its SCRAM password for Kafka or MongoDB.
     /// Can be repeated.
-    #[arg(long, value_name = "FILE", help_heading = "Configuration")]
+    #[arg(long, value_name = "FILE")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub password_file: Vec<String>,
     /// Give each trial a private MySQL or MariaDB server at `{mysql}` and MYSQL_URL, which loads
     /// the SQL in FILE. Tables with tokens are outputs.
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "")]
-    #[arg(help_heading = "Databases and APIs", display_order = 1)]
     pub mysql: Option<StoreOption>,
     /// Give each trial a private MongoDB server at `{mongodb}` and MONGODB_URI, with the initial
     /// data in FILE. Collections with tokens are outputs.
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "")]
-    #[arg(help_heading = "Databases and APIs", display_order = 1)]
     pub mongodb: Option<StoreOption>,
     /// Give each trial a private Redis or Valkey server at `{redis}` and REDIS_URL, which runs the
     /// commands in FILE. Keys with tokens are outputs.
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "")]
-    #[arg(help_heading = "Databases and APIs", display_order = 1)]
     pub redis: Option<StoreOption>,
     /// How a route of --http reports a failure with status 200, such as
     /// 'POST /events={"ok":false}'. Without a body, it fails as Elasticsearch's bulk API does,
     /// which is the stub's default for `/_bulk`. Can be repeated.
-    #[arg(long, value_name = "ROUTE[=BODY]", help_heading = "Databases and APIs")]
+    #[arg(long, value_name = "ROUTE[=BODY]")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub http_failure: Vec<String>,
     /// Give each trial an object store at `{s3}` and AWS_ENDPOINT_URL_S3. Objects with tokens are
     /// outputs.
-    #[arg(long, help_heading = "Databases and APIs", display_order = 1)]
+    #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub s3: bool,
     /// A shell command that runs once, such as the application's migrations. Each trial starts with
     /// the data, the topics, the schemas and the files in `{dir}` that it has left.
-    #[arg(long, value_name = "COMMAND", help_heading = "Configuration")]
+    #[arg(long, value_name = "COMMAND")]
     pub setup: Option<String>,
     /// How long the commands of --setup and --reset may take [default: 10m].
-    #[arg(long, value_name = "TIME", help_heading = "Configuration")]
+    #[arg(long, value_name = "TIME")]
     pub setup_timeout: Option<String>,
     /// A text file or a SQLite table that is an output, such as '{dir}/part-*.jsonl' or
     /// '{dir}/shop.db#orders'. Can be repeated [default: those that get every input].
-    #[arg(long, value_name = "PATH[#TABLE]", help_heading = "Other sinks")]
+    #[arg(long, value_name = "PATH[#TABLE]")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub output_file: Vec<String>,
     /// The classes of faults to test: load, deploys, races, crashes, errors, outages, bad-records,
     /// operations or all [default: the first six].
     #[arg(long, value_name = "CLASS", value_delimiter = ',', long_help = FAULTS_HELP)]
-    #[arg(help_heading = "Search")]
     #[serde(deserialize_with = "one_or_many", skip_serializing)]
     pub faults: Vec<String>,
     /// List the distinct bugs, each with its replay file, instead of stopping at the first.
-    #[arg(long, help_heading = "Search")]
+    #[arg(long)]
     #[serde(skip_serializing)]
     pub keep_going: bool,
     /// Leave out a kind of fault, such as `pause`, `chains` or `long-faults`, a known cause, such
     /// as `acks`, or the claim `stuck`. `sim describe` lists the faults and the causes.
-    #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = "Search")]
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub skip: Vec<String>,
     /// A topic that is not an output, such as one for metrics. For a topic of --output, only the
     /// records that belong to no input are ignored.
-    #[arg(long, value_name = "TOPIC", value_delimiter = ',', help_heading = "Ignored writes")]
+    #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub ignore_topic: Vec<String>,
     /// Calls that are not outputs, such as `api`, 'api POST /metrics' or 'PostgreSQL CALL refresh'.
     /// An address such as 127.0.0.1:6379 allows a server without a proxy. Can be repeated.
-    #[arg(long, value_name = "DEPENDENCY [OPERATION]", help_heading = "Ignored writes")]
+    #[arg(long, value_name = "DEPENDENCY [OPERATION]")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub ignore_call: Vec<String>,
     /// A process of a pipeline that need not affect any output.
-    #[arg(long, value_name = "NAME", value_delimiter = ',', help_heading = "Ignored writes")]
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub ignore_process: Vec<String>,
     /// A file or a directory with tokens that is not an output, such as '{dir}/cache'. `*` stands
     /// for any text. Can be repeated.
-    #[arg(long, value_name = "PATH", help_heading = "Ignored writes")]
+    #[arg(long, value_name = "PATH")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub ignore_file: Vec<String>,
     /// Accept the logged errors that contain this text, even if most inputs cause one. Can be
     /// repeated.
-    #[arg(long, value_name = "TEXT", help_heading = "Search")]
+    #[arg(long, value_name = "TEXT")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub ignore_error: Vec<String>,
     /// A file with variables for all commands, in the syntax of Compose's `env_file`, except that
     /// `$NAME` and `$$` are plain text. Your shell, the test's own variables and --env take
     /// precedence. Can be repeated.
-    #[arg(long, value_name = "FILE", help_heading = "Configuration")]
+    #[arg(long, value_name = "FILE")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub env_file: Vec<String>,
     /// The application's clock. The simulated one skips the time in which everything waits, so that
     /// faults can last for minutes [default: simulated where it works].
-    #[arg(long, help_heading = "Search")]
+    #[arg(long)]
     pub clock: Option<ClockKind>,
     /// Run the command as it is: do not unpack a Spring Boot jar, and use no class data archive or
     /// compile cache. Starts then take longer.
-    #[arg(long, help_heading = "Search")]
+    #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub plain_start: bool,
     /// The seed from which a replay derives those of its trials, instead of `seed`.
@@ -353,12 +355,12 @@ pub struct SearchOptions {
     #[arg(skip)]
     pub(crate) trial: Option<super::trial::RecordedTrial>,
     /// With --replay, run only the recorded trial, and say where it differs if it does.
-    #[arg(long, help_heading = "Search")]
+    #[arg(long)]
     #[serde(skip_serializing)]
     pub exact: bool,
     /// The number of seeds that confirm a failure, or that replay a file [default: 3, or 1 for a
     /// failure that repeats exactly].
-    #[arg(long, value_name = "N", help_heading = "Search")]
+    #[arg(long, value_name = "N")]
     #[serde(skip_serializing)]
     pub reruns: Option<NonZeroU8>,
     /// The groups of outputs of which an input must have exactly one.
@@ -389,97 +391,6 @@ pub struct SearchOptions {
         skip_serializing_if = "Vec::is_empty"
     )]
     pub(crate) setup_jobs: Vec<SetupJob>,
-}
-
-impl SearchOptions {
-    /// Adds the options of a file before those of the command line, whose classes replace the
-    /// file's.
-    pub(super) fn add(&mut self, file: SearchOptions) {
-        let SearchOptions {
-            isolate,
-            upgrade,
-            hosts,
-            scram_password,
-            password_file,
-            mysql,
-            mongodb,
-            redis,
-            http_failure,
-            faults,
-            keep_going,
-            skip,
-            ignore_topic,
-            ignore_call,
-            ignore_process,
-            ignore_file,
-            ignore_error,
-            env_file,
-            clock,
-            plain_start,
-            schedule_seed,
-            start_time,
-            trial,
-            exact,
-            reruns,
-            one_of,
-            step,
-            invariant,
-            accept,
-            liveness,
-            s3,
-            setup,
-            setup_timeout,
-            output_file,
-            container,
-            containers,
-            setup_jobs,
-        } = file;
-        self.container.make_paths_absolute();
-        self.container = std::mem::take(&mut self.container).over(container);
-        self.containers = containers;
-        if self.setup.is_none() {
-            self.setup_jobs = setup_jobs;
-        }
-        self.s3 |= s3;
-        self.setup = self.setup.take().or(setup);
-        self.setup_timeout = self.setup_timeout.take().or(setup_timeout);
-        self.output_file.splice(..0, output_file);
-        self.accept = accept;
-        self.liveness = self.liveness.take().or(liveness);
-        self.one_of = one_of;
-        self.step = step;
-        self.invariant = invariant;
-        if self.faults.is_empty() {
-            self.faults = faults;
-        }
-        for file in self.password_file.iter_mut().chain(&mut self.env_file) {
-            *file = super::format::absolute(file.as_ref()).display().to_string();
-        }
-        self.password_file.extend(password_file);
-        self.isolate |= isolate;
-        self.upgrade = self.upgrade.take().or(upgrade);
-        self.hosts.extend(hosts);
-        self.scram_password = self.scram_password.take().or(scram_password);
-        self.mysql = StoreOption::over(self.mysql.take(), mysql);
-        self.mongodb = StoreOption::over(self.mongodb.take(), mongodb);
-        self.redis = StoreOption::over(self.redis.take(), redis);
-        self.http_failure.extend(http_failure);
-        self.reruns = self.reruns.or(reruns);
-        self.clock = self.clock.or(clock);
-        self.schedule_seed = self.schedule_seed.or(schedule_seed);
-        self.start_time = self.start_time.or(start_time);
-        self.trial = self.trial.take().or(trial);
-        self.exact |= exact;
-        self.plain_start |= plain_start;
-        self.keep_going |= keep_going;
-        self.skip.splice(..0, skip);
-        self.ignore_topic.splice(..0, ignore_topic);
-        self.ignore_call.splice(..0, ignore_call);
-        self.ignore_process.splice(..0, ignore_process);
-        self.ignore_file.splice(..0, ignore_file);
-        self.ignore_error.splice(..0, ignore_error);
-        self.env_file.splice(..0, env_file);
-    }
 }
 
 /// Reads a string, a list of strings, or a table as a list of `NAME=VALUE`.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use seedlog::ids::TopicName;
 use serde::{Deserialize, Serialize};
 
@@ -20,28 +21,50 @@ const MAX_STEPS: usize = 100;
 /// The placeholders of all steps.
 const VARIABLES: [&str; 8] = ["entity", "copy", "token", "uuid", "index", "key", "time", "now"];
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+/// One step in the life of an entity, such as an order. It has one of `topic`, `request`, `sql`,
+/// `command` and `wait`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+#[schemars(rename = "test.step")]
 pub struct StepTable {
+    /// A name. Steps with the same name form a sequence, and each sequence has its own entities.
     sequence: Option<String>,
+    /// The topic to which it writes a record, such as `orders`, or `orders:6` for six partitions.
     topic: Option<String>,
+    /// An HTTP request to the application, such as `POST /orders`.
     pub request: Option<String>,
+    /// A statement that runs in the test's database.
     pub sql: Option<String>,
+    /// A shell command. With `topic`, it builds the record.
     pub command: Option<String>,
+    /// A time that passes on the trial's clock, such as `15m`.
     wait: Option<String>,
+    /// The template of the record's key [default: {entity}].
     pub key: Option<String>,
+    /// The template of the record's value, or of the request's body.
     pub value: Option<String>,
+    /// The headers, as `NAME=TEMPLATE`.
     #[serde(alias = "headers", deserialize_with = "one_or_many")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub header: Vec<String>,
+    /// The file with the schema of the value.
     schema: Option<String>,
+    /// The file with the schema of the key.
     key_schema: Option<String>,
+    #[schemars(skip)]
     framing: Option<Framing>,
+    /// How many copies are sent at the same time, up to 16.
     copies: Option<usize>,
+    /// Whether a failed request is repeated [default: if its method is idempotent, or it has an
+    /// idempotency key].
     retry: Option<bool>,
+    /// Whether the test can hold although the application always rejects this step.
     may_be_rejected: Option<bool>,
+    /// The process that gets a request [default: one that accepts it].
     pub process: Option<String>,
+    /// `postgres` or `mysql`, for `sql` in a test that has both.
     store: Option<String>,
+    /// Names for parts of the response, which later steps can use as placeholders.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     capture: BTreeMap<String, String>,
     #[serde(skip)]

@@ -1,5 +1,7 @@
 //! Splits MySQL's SQL into statements with the same tokens as PostgreSQL's.
 
+use data_encoding::HEXLOWER_PERMISSIVE;
+
 use super::lexer::{Lexer, Operand, Token, group, in_word};
 
 /// The server runs the content of these comments. A version number may follow.
@@ -162,6 +164,7 @@ const fn unescape(letter: &[u8]) -> &[u8] {
 }
 
 fn unhex(digits: &[u8]) -> Vec<u8> {
-    let pairs = digits.rchunks(2).rev();
-    pairs.filter_map(|pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok()).collect()
+    // MySQL puts a zero before an odd number of digits.
+    let padded = [&b"0"[..digits.len() % 2], digits].concat();
+    HEXLOWER_PERMISSIVE.decode(&padded).unwrap_or_default()
 }

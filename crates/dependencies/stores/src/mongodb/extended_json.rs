@@ -4,6 +4,7 @@ use std::fmt::{self, Formatter};
 use std::time::SystemTime;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use data_encoding::HEXLOWER_PERMISSIVE as HEX;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
 use super::bson::{DECIMAL_BIAS, DECIMAL_SHIFT, Document, Field, UUID, Value, tag, write_name};
@@ -76,14 +77,15 @@ fn typed(document: Document) -> Option<Value> {
     let name = document.first_name();
     let value = document.get(name);
     Some(match name {
-        "$oid" => Value::ObjectId(unhex(value.text()?)?.try_into().ok()?),
+        "$oid" => Value::ObjectId(HEX.decode(value.text()?.as_bytes()).ok()?.try_into().ok()?),
         "$numberInt" => Value::Int32(value.text()?.parse().ok()?),
         "$numberLong" => Value::Int64(value.integer().or_else(|| value.text()?.parse().ok())?),
         "$numberDouble" => Value::Double(value.text()?.parse::<f64>().ok()?.to_bits()),
         "$numberDecimal" => Value::Decimal(decimal(value.text()?)?),
         "$date" => Value::Date(value.integer().or_else(|| date(value.text()?))?),
         "$uuid" => {
-            let bytes = unhex(&value.text()?.replace('-', "")).filter(|bytes| bytes.len() == 16)?;
+            let digits = value.text()?.replace('-', "");
+            let bytes = HEX.decode(digits.as_bytes()).ok().filter(|bytes| bytes.len() == 16)?;
             Value::Binary { subtype: UUID, bytes }
         }
         "$binary" => {
@@ -108,11 +110,6 @@ fn typed(document: Document) -> Option<Value> {
         "$maxKey" => Value::Other { tag: tag::MAX_KEY, bytes: Vec::new() },
         _ => Value::Document(document),
     })
-}
-
-fn unhex(text: &str) -> Option<Vec<u8>> {
-    let starts = (0..text.len()).step_by(2);
-    starts.map(|start| u8::from_str_radix(text.get(start..start + 2)?, 16).ok()).collect()
 }
 
 /// Reads an ISO date with an optional time and offset.

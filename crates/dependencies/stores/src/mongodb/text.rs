@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use data_encoding::HEXLOWER;
 use serde_json::Value as Json;
 
 use super::bson::{DECIMAL_BIAS, DECIMAL_SHIFT, UUID, Value};
@@ -83,16 +84,11 @@ fn json(value: &Value) -> Json {
         Value::Binary { subtype, bytes } => {
             uuid(*subtype, bytes).unwrap_or_else(|| printable(bytes)).into()
         }
-        Value::ObjectId(bytes) => hex(bytes).into(),
+        Value::ObjectId(bytes) => HEXLOWER.encode(bytes).into(),
         Value::Date(time) => u64::try_from(*time).map_or_else(|_| Json::from(*time), date),
         Value::Timestamp(bits) => date((bits >> 32) * 1000),
         Value::Other { bytes, .. } => printable(bytes).into(),
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    let number = bytes.iter().fold(0, |number, byte| number << 8 | u128::from(*byte));
-    format!("{number:0width$x}", width = 2 * bytes.len())
 }
 
 /// Escapes bytes so that no escape puts a digit next to a token.
@@ -115,7 +111,7 @@ fn uuid(subtype: u8, bytes: &[u8]) -> Option<String> {
         bytes[..8].reverse();
         bytes[8..].reverse();
     }
-    Some([0..4, 4..6, 6..8, 8..10, 10..16].map(|part| hex(&bytes[part])).join("-"))
+    Some([0..4, 4..6, 6..8, 8..10, 10..16].map(|part| HEXLOWER.encode(&bytes[part])).join("-"))
 }
 
 fn date(milliseconds: u64) -> Json {

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use data_encoding::HEXLOWER;
 use seedlog_proxy::{Header, StatementResult, StubResponse};
 
 use super::listing::{Listing, list, list_buckets};
-use super::object::{Object, etag_of, hex, md5, metadata_of};
+use super::object::{Object, etag_of, md5, metadata_of};
 use super::request::{Action, Location, Part, S3Request};
 use super::response::{ApiError, document, element, empty, header, stored};
 use crate::pattern;
@@ -158,8 +159,10 @@ impl Buckets {
         let mut ranges = Vec::new();
         let mut digests = Vec::new();
         for (position, Part { number, etag }) in (1..).zip(parts) {
-            let part =
-                upload.parts.get(number).filter(|part| hex(&md5(part)) == etag.trim_matches('"'));
+            let part = upload
+                .parts
+                .get(number)
+                .filter(|part| HEXLOWER.encode(&md5(part)) == etag.trim_matches('"'));
             let part = part.ok_or(ApiError::invalid("InvalidPart"))?;
             if position < parts.len() && part.len() < MIN_PART_BYTES {
                 return Err(ApiError::invalid("EntityTooSmall"));
@@ -168,7 +171,7 @@ impl Buckets {
             content.extend(part);
             digests.extend(md5(part));
         }
-        let etag = format!("\"{}-{}\"", hex(&md5(&digests)), parts.len());
+        let etag = format!("\"{}-{}\"", HEXLOWER.encode(&md5(&digests)), parts.len());
         Ok(Object { etag, parts: ranges, ..Object::new(content, upload.metadata.clone(), now) })
     }
 

@@ -1,9 +1,9 @@
 //! An object, and its rows.
 
-use std::fmt::Write as _;
 use std::ops::Range;
 use std::time::SystemTime;
 
+use data_encoding::HEXLOWER;
 use httpdate::HttpDate;
 use md5::{Digest as _, Md5};
 use seedlog_proxy::Header;
@@ -25,15 +25,8 @@ pub fn md5(bytes: &[u8]) -> Vec<u8> {
     Md5::digest(bytes).to_vec()
 }
 
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
-}
-
 pub fn etag_of(content: &[u8]) -> String {
-    format!("\"{}\"", hex(&md5(content)))
+    format!("\"{}\"", HEXLOWER.encode(&md5(content)))
 }
 
 /// Returns the headers of a request that a later GET returns.
@@ -127,7 +120,7 @@ impl Object {
 
     /// Unless `is_exact`, only the first row has the key, whose token may be that of any record.
     pub fn rows(&self, key: &str, is_exact: bool) -> impl Iterator<Item = Row> {
-        let hash = hex(&md5(key.as_bytes()));
+        let hash = HEXLOWER.encode(&md5(key.as_bytes()));
         (1..).zip(&self.records).map(move |(line, record): (u64, _)| {
             let key = if is_exact || line == 1 { key } else { &hash };
             Row::new(vec![Some(key.into()), Some(line.to_string().into()), Some(record.clone())])

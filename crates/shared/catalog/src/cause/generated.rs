@@ -1,5 +1,5 @@
-//! The wording in `crates/application-tests/judge/src/diagnosis/causes/`, for the crates that cannot depend on
-//! the judge. `UPDATE_DOCS=1 cargo test-crate seedlog-sim describe::pages` writes this copy.
+//! The wording in the judge's `diagnosis/causes/`, for the crates that cannot depend on the judge.
+//! `UPDATE_DOCS=1 cargo test-crate seedlog-sim describe::pages` writes this copy.
 
 use super::{Cause, Wording};
 

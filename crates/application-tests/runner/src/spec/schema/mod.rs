@@ -1,7 +1,7 @@
 //! The JSON Schema of a test file, from which its reference page is generated.
 //!
-//! A key that is also an option gets its type and its description from that option. `tables` has
-//! the others.
+//! A key that is also an option gets its type and its description from that option. The other
+//! tables are derived from their types, whose documentation describes the keys.
 
 mod tables;
 #[cfg(test)]
@@ -11,6 +11,8 @@ use std::any::TypeId;
 use std::num::NonZeroU8;
 
 use clap::{Arg, ArgAction, Args as _, Command};
+use schemars::JsonSchema;
+use schemars::generate::SchemaSettings;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -55,14 +57,19 @@ impl Table {
         }))
     }
 
+    /// Derives a table from the type that reads it.
+    fn of<T: JsonSchema>(header: &str) -> Table {
+        let mut generator = SchemaSettings::draft07().into_generator();
+        let mut table = T::json_schema(&mut generator).to_value();
+        simplify(&mut table);
+        table["title"] = header.into();
+        table["additionalProperties"] = false.into();
+        Table(table)
+    }
+
     fn key(mut self, name: &str, mut value: Value, description: &str) -> Table {
         value["description"] = description.into();
         self.0["properties"][name] = value;
-        self
-    }
-
-    fn required(mut self, names: &[&str]) -> Table {
-        self.0["required"] = names.into();
         self
     }
 
@@ -81,6 +88,31 @@ impl Table {
             let name = option.get_id().as_str().replace('_', "-");
             table.key(&name, option_type(&name, option), &describe_option(option))
         })
+    }
+}
+
+/// Removes from a derived schema what TOML or the parser does not have, such as `null`.
+fn simplify(schema: &mut Value) {
+    let Value::Object(keywords) = schema else { return };
+    // An optional table is a choice between a reference and `null`.
+    if let Some(choices) = keywords.remove("anyOf") {
+        keywords.insert("$ref".into(), choices[0]["$ref"].clone());
+    }
+    keywords.retain(|name, _| !["default", "format", "maximum"].contains(&name.as_str()));
+    for (name, value) in keywords {
+        match (name.as_str(), &mut *value) {
+            ("description", Value::String(text)) => *text = text.replace('\n', " "),
+            ("type", Value::Array(types)) if types[1] == "null" => *value = types.remove(0),
+            ("properties", Value::Object(keys)) => keys.values_mut().for_each(simplify),
+            ("items", items) => simplify(items),
+            _ => {}
+        }
+    }
+    if schema["type"] == "integer" {
+        schema["minimum"] = 0.into();
+    } else if schema["items"] == string() {
+        schema["type"] = strings()["type"].take();
+        schema["additionalProperties"] = string();
     }
 }
 

@@ -1,68 +1,17 @@
 //! Compares the schema with the parser, and with the test files in the repository.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
-use serde::de::{self, DeserializeOwned, Visitor};
 use serde_json::{Value, json};
 
 use super::{SCENARIO_KEYS, test_file_schema};
-use crate::fault::{CallPoint, Fault, InputState, OtherHandler};
-use crate::spec::container::CONTAINER_KEYS;
-use crate::spec::file::{self, OPTION_KEYS};
-use crate::spec::invariants::InvariantTable;
-use crate::spec::steps::StepTable;
-use crate::spec::{
-    Accepted, ContainerOptions, Format, Process, Route, SearchOptions, SetupJob, Spec, Test,
-};
-
-/// Notes the keys that a struct asks for.
-struct KeyRecorder<'a>(&'a mut BTreeSet<String>);
-
-impl<'de> de::Deserializer<'de> for KeyRecorder<'_> {
-    type Error = de::value::Error;
-
-    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Self::Error> {
-        Err(de::Error::custom("it has no data"))
-    }
-
-    fn deserialize_struct<V: Visitor<'de>>(
-        self,
-        _: &str,
-        fields: &[&str],
-        visitor: V,
-    ) -> Result<V::Value, Self::Error> {
-        self.0.extend(fields.iter().map(ToString::to_string));
-        self.deserialize_any(visitor)
-    }
-
-    serde::forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit
-        unit_struct newtype_struct seq tuple tuple_struct map enum identifier ignored_any
-    }
-}
-
-/// Returns the keys of a struct, and those that `file::parse` takes out of its table.
-fn keys_of<T: DeserializeOwned>(taken: &[&str]) -> BTreeSet<String> {
-    let mut keys = taken.iter().map(ToString::to_string).collect();
-    assert!(T::deserialize(KeyRecorder(&mut keys)).is_err());
-    keys
-}
+use crate::spec::keys::keys_of;
+use crate::spec::{ContainerOptions, SearchOptions, Spec, Test, file};
 
 fn keys_in(object: &Value) -> BTreeSet<String> {
     object.as_object().unwrap().keys().cloned().collect()
-}
-
-/// A struct with a flattened field does not ask for its keys.
-fn keys_of_setup() -> BTreeSet<String> {
-    let job = SetupJob {
-        name: String::new(),
-        command: vec![String::new()],
-        env: vec![String::new()],
-        container: ContainerOptions::default(),
-    };
-    &keys_in(&json!(job)) | &keys_of::<ContainerOptions>(&[])
 }
 
 fn load(text: &str) -> Result<Test, String> {
@@ -82,29 +31,12 @@ fn accepted_claims() -> BTreeSet<String> {
 }
 
 #[test]
-fn each_table_has_exactly_the_keys_that_the_parser_accepts() {
-    let expected = BTreeMap::from([
-        ("claims", accepted_claims()),
-        ("test", keys_of::<Spec>(&[OPTION_KEYS, &CONTAINER_KEYS].concat())),
-        ("test.accept", keys_of::<Accepted>(&[])),
-        ("test.containers", keys_of::<ContainerOptions>(&[])),
-        ("test.fault", keys_of::<Fault>(&[])),
-        ("test.fault.call", keys_of::<CallPoint>(&[])),
-        ("test.fault.other", keys_of::<OtherHandler>(&[])),
-        ("test.fault.state", keys_of::<InputState>(&[])),
-        ("test.invariant", keys_of::<InvariantTable>(&[])),
-        ("test.process", keys_of::<Process>(&[&CONTAINER_KEYS[..], &["upgrade"]].concat())),
-        ("test.route", keys_of::<Route>(&[])),
-        ("test.setup", keys_of_setup()),
-        ("test.step", keys_of::<StepTable>(&[])),
-        ("test.trial", keys_of::<crate::spec::RecordedTrial>(&[])),
-        ("test.topic", keys_of::<Format>(&[])),
-    ]);
+fn the_tables_that_are_not_derived_have_the_keys_that_the_parser_accepts() {
     let tables = &test_file_schema()["definitions"];
-    assert!(keys_in(tables).iter().eq(expected.keys()));
-    for (name, keys) in expected {
-        assert_eq!(keys_in(&tables[name]["properties"]), keys, "{name}");
-    }
+    assert_eq!(keys_in(&tables["claims"]["properties"]), accepted_claims());
+    let keys = [keys_of::<Spec>(), keys_of::<SearchOptions>(), keys_of::<ContainerOptions>()];
+    let keys = keys.concat().into_iter().map(String::from).collect();
+    assert_eq!(keys_in(&tables["test"]["properties"]), keys);
 }
 
 #[test]
@@ -186,8 +118,8 @@ fn every_test_file_in_the_repository_is_valid() {
     assert!(!validator.is_valid(&json!({ "test": { "count": "many" } })));
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
     let mut files = Vec::new();
-    let directories = "examples reports crates/services/sim-test crates/application-tests/runner/corpus \
-                       tests/released sim/tests/released";
+    let directories = "examples reports crates/services/sim-test tests/released \
+                       crates/application-tests/runner/corpus sim/tests/released";
     directories.split(' ').for_each(|name| add_toml_files(&root.join(name), &mut files));
     let mut count = 0;
     for path in files {
