@@ -157,7 +157,7 @@ fn a_failure_that_no_setting_prevents_lists_the_tried_settings() {
 fn branches_hold_without_the_crash_and_fail_after_it() {
     let fork = |more: &str| sim(&format!("fork scenarios/zoo/truncate-to-hw.toml {more}"));
     let violated = "4 violated  every running member of the ISR and ELR holds every committed \
-                    record (check R4)";
+                    record (invariant isr-complete)";
     let table = [
         ("--at 1 --futures 4", 1, violated),
         ("--at 1 --futures 4 --no-more-faults", 0, "4 held"),

@@ -231,6 +231,16 @@ fn a_run_that_held_reads_as_a_pass_and_keeps_its_errors() {
 }
 
 #[test]
+fn an_undecided_run_names_its_invariant_and_its_next_commands_work() {
+    let (code, text) = sim("run scenarios/broker_failover.toml --set producer.acks=1", &[], &[]);
+    assert!(code == 3 && text.contains("invariant acknowledged-durable"), "{text}");
+    assert!(!has_check_code(&text), "{text}");
+    let commands = Vec::from_iter(text.lines().filter_map(|line| line.strip_prefix("sim ")));
+    let codes = commands.iter().map(|command| sim(&command.replace('\'', ""), &[], &[]).0);
+    assert_eq!(Vec::from_iter(codes), [3, 1, 0], "{text}");
+}
+
+#[test]
 fn an_allowed_loss_stays_near_the_verdict() {
     let run = "run scenarios/incidents/new_partitions.toml --set claims.skipped=9999";
     let (code, text) = sim(run, &[], &[]);
@@ -247,7 +257,7 @@ fn a_violation_is_described_in_words_and_ends_with_the_command_that_reproduces_i
         let property = text.lines().nth(2).and_then(|line| line.strip_prefix("violated "));
         let first_word = property.and_then(|it| it.split_whitespace().next());
         assert!(code == 1 && first_word.is_some_and(|word| !has_check_code(word)), "{text}");
-        assert!(text.contains("(check R4)"), "{text}");
+        assert!(text.contains("isr-complete)"), "{text}");
         assert!(text.ends_with(&format!("\nsim {run}\n")), "{text}");
     }
 }

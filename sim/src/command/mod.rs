@@ -153,6 +153,9 @@ mod tests {
         let good = file("good.toml", b"# A claim.\n");
         let bytes = file("bytes.toml", b"# A claim.\nseed = 1\n# \xff\n");
         let empty = file("empty.toml", b" \n");
+        let test = file("test.toml", b"[test]\ncommand = 'true'\n");
+        let replay = file("replay.toml", b"[test]\ncommand = 'true'\nfault = []\n");
+        let cut = file("cut.toml", b"digest = '0'\n");
         let (folder, _) = good.rsplit_once('/').expect("the path has a directory");
         let seed = "expected a whole number from 0 to 18446744073709551615";
         let table = [
@@ -204,7 +207,22 @@ mod tests {
                 format!("trace {good} --from 9 --to 3"),
                 "--from 9 is after --to 3: nothing to print".into(),
             ),
-            (format!("replay {good}"), format!("{good}:1: file: is missing; record the run again")),
+            (
+                format!("replay {good}"),
+                format!(
+                    "{good} is not a recording; if it is a scenario, such as one from `sim \
+                     shrink`, run `sim run {good}`"
+                ),
+            ),
+            (format!("replay {test}"), format!("{test} is a test file; run `sim test {test}`")),
+            (
+                format!("replay {replay} --html page.html"),
+                format!(
+                    "{replay} is a replay file of `sim test`, which starts your application; run \
+                     `sim test --replay {replay}`"
+                ),
+            ),
+            (format!("replay {cut}"), format!("{cut}:1: file: is missing; record the run again")),
             (
                 format!("sweep {good} --seeds 5..5"),
                 "invalid value '5..5' for '--seeds <SEEDS>': \"5..5\" is not a range of seeds; \

@@ -6,10 +6,10 @@ use strum::VariantArray;
 use super::known_issue::KnownIssues;
 use super::subject::{Detail, Subject};
 
-/// Defines [`Check`] with a required code, name and description for each variant. A macro is used
+/// Defines [`Check`] with a required code, names and description for each variant. A macro is used
 /// because strum's messages are optional.
 macro_rules! checks {
-    ($($variant:ident = $code:literal $name:literal $claim:literal,)*) => {
+    ($($variant:ident = $code:literal $id:literal $name:literal $claim:literal,)*) => {
         /// An invariant that the simulator checks.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, VariantArray)]
         pub enum Check {
@@ -17,10 +17,16 @@ macro_rules! checks {
         }
 
         impl Check {
-            /// Returns the code that scenarios and reports use.
+            /// Returns the code that JSON reports and recordings use.
             #[must_use]
             pub const fn code(self) -> &'static str {
                 match self { $(Check::$variant => $code,)* }
+            }
+
+            /// Returns the name that messages, scenarios and `sim describe` use.
+            #[must_use]
+            pub const fn id(self) -> &'static str {
+                match self { $(Check::$variant => $id,)* }
             }
 
             #[must_use]
@@ -38,146 +44,162 @@ macro_rules! checks {
 }
 
 checks! {
-    LogMatching = "R1" "LogMatching"
+    LogMatching = "R1" "replicas-match" "LogMatching"
         "two replicas hold the same batches below both of their high watermarks",
-    EpochOffsetUnique = "R2" "EpochOffsetUnique"
+    EpochOffsetUnique = "R2" "unique-epoch-offset" "EpochOffsetUnique"
         "each (leader epoch, offset) is written with only one content",
-    LeaderCompleteness = "R3" "LeaderCompleteness"
+    LeaderCompleteness = "R3" "leader-complete" "LeaderCompleteness"
         "the leader of the current epoch holds every committed record",
-    CandidateCompleteness = "R4" "LeaderCandidateCompleteness"
+    CandidateCompleteness = "R4" "isr-complete" "LeaderCandidateCompleteness"
         "every running member of the ISR and ELR holds every committed record",
-    QuorumSuperset = "R5" "ReplicationQuorumSuperset"
+    QuorumSuperset = "R5" "isr-covers-candidates" "ReplicationQuorumSuperset"
         "the ISR that a leader waits for contains every replica that the controller may elect",
-    ConsistentRead = "R6" "ConsistentRead"
+    ConsistentRead = "R6" "committed-unchanged" "ConsistentRead"
         "the record committed at an offset never changes, and a leader's high watermark never \
          decreases",
-    MetadataSane = "R7" "MetadataSane"
+    MetadataSane = "R7" "consistent-metadata" "MetadataSane"
         "partition metadata is consistent: the ISR is within the replicas, the leader is in the \
          ISR, and the ELR and ISR are disjoint",
-    Bounds = "R8" "Bounds" "log start <= high watermark <= log end",
-    OneLeaderPerEpoch = "R9" "OneLeaderPerEpoch"
+    Bounds = "R8" "offset-bounds" "Bounds"
+        "log start <= high watermark <= log end",
+    OneLeaderPerEpoch = "R9" "one-leader-per-epoch" "OneLeaderPerEpoch"
         "at most one broker leads a partition in a leader epoch",
-    EpochsMonotone = "R10" "EpochsMonotone"
+    EpochsMonotone = "R10" "epochs-increase" "EpochsMonotone"
         "no durable epoch decreases, and each broker incarnation has only one epoch",
-    AckedDurable = "R11" "AckedDurable"
+    AckedDurable = "R11" "acknowledged-durable" "AckedDurable"
         "a record acknowledged with acks=all is committed and remains on at least one replica",
-    Compaction = "R12" "CompactionKeeps"
+    Compaction = "R12" "safe-compaction" "CompactionKeeps"
         "compaction removes only superseded records, aborted records and expired tombstones",
-    ElectionSafety = "K1" "ElectionSafety" "at most one controller leads a quorum epoch",
-    QuorumLeaderCompleteness = "K2" "QuorumLeaderCompleteness"
+    ElectionSafety = "K1" "one-quorum-leader" "ElectionSafety"
+        "at most one controller leads a quorum epoch",
+    QuorumLeaderCompleteness = "K2" "quorum-leader-complete" "QuorumLeaderCompleteness"
         "a new quorum leader holds every committed metadata record",
-    QuorumLogMatching = "K3" "QuorumLogMatching"
+    QuorumLogMatching = "K3" "quorum-logs-match" "QuorumLogMatching"
         "metadata logs have the same content at each (epoch, offset) and at each committed offset",
-    MonotonicHighWatermark = "K4" "MonotonicHighWatermark"
+    MonotonicHighWatermark = "K4" "quorum-high-watermark" "MonotonicHighWatermark"
         "the high watermark that quorum leaders report never decreases",
-    MajorityReachedHighWatermark = "K5" "MajorityReachedHighWatermark"
+    MajorityReachedHighWatermark = "K5" "majority-flushed" "MajorityReachedHighWatermark"
         "a majority of voters has flushed everything below the leader's high watermark",
-    VoteOnce = "K6" "VoteOnce" "a voter casts at most one durable vote per epoch",
-    StateMachineAgreement = "K7" "StateMachineAgreement"
+    VoteOnce = "K6" "one-vote-per-epoch" "VoteOnce"
+        "a voter casts at most one durable vote per epoch",
+    StateMachineAgreement = "K7" "same-metadata" "StateMachineAgreement"
         "all nodes that applied the metadata log up to the same offset have the same state",
-    SnapshotDiscipline = "K8" "SnapshotAtLogStart"
+    SnapshotDiscipline = "K8" "committed-snapshot" "SnapshotAtLogStart"
         "a snapshot covers only committed records, and a leader never loads one",
-    NoUncommittedReply = "K9" "NoUncommittedReply"
+    NoUncommittedReply = "K9" "committed-responses" "NoUncommittedReply"
         "the controller's responses reflect only committed metadata",
-    SequenceContiguity = "P1" "SequenceContiguity"
+    SequenceContiguity = "P1" "contiguous-sequences" "SequenceContiguity"
         "a producer session's committed batches have contiguous sequences from 0",
-    NoDuplicate = "P2" "NoDuplicate" "an idempotent producer session never commits a record twice",
-    ProducerOrder = "P3" "ProducerOrder"
+    NoDuplicate = "P2" "idempotent-write" "NoDuplicate"
+        "an idempotent producer session never commits a record twice",
+    ProducerOrder = "P3" "producer-order" "ProducerOrder"
         "the log holds the records of a producer session in the order they were sent",
-    AckTruth = "P4" "AckTruth" "an acknowledged offset holds exactly the acknowledged record",
-    ProducerEpochMonotone = "P5" "ProducerEpochMonotone"
+    AckTruth = "P4" "acknowledged-offset" "AckTruth"
+        "an acknowledged offset holds exactly the acknowledged record",
+    ProducerEpochMonotone = "P5" "producer-epoch-order" "ProducerEpochMonotone"
         "a producer's epoch never decreases within a partition's log",
-    RetryRecognised = "P6" "RetryRecognised"
+    RetryRecognised = "P6" "retry-recognized" "RetryRecognised"
         "a retry of one of the producer's last five batches in the leader's log is not rejected \
          as out of order",
-    InconsistentOffsets = "J1" "inconsistent-offsets"
+    InconsistentOffsets = "J1" "same-record-at-offset" "inconsistent-offsets"
         "all consumers read the same record at an offset",
-    Duplicate = "J2" "duplicate" "each record is committed at only one offset",
-    AbortedRead = "J3" "G1a" "a record whose send definitely failed is never read",
-    LostWrite = "J4" "lost-write"
+    Duplicate = "J2" "one-offset-per-record" "duplicate"
+        "each record is committed at only one offset",
+    AbortedRead = "J3" "no-failed-read" "G1a"
+        "a record whose send definitely failed is never read",
+    LostWrite = "J4" "no-lost-write" "lost-write"
         "no acknowledged record is missing between records that were read",
-    PollSkip = "J5" "poll-skip" "a consumer's polls never skip a record",
-    NonmonotonicPoll = "J6" "nonmonotonic-poll" "a consumer's polls never move backward",
-    NonmonotonicSend = "J7" "nonmonotonic-send"
+    PollSkip = "J5" "no-poll-skip" "poll-skip"
+        "a consumer's polls never skip a record",
+    NonmonotonicPoll = "J6" "poll-order" "nonmonotonic-poll"
+        "a consumer's polls never move backward",
+    NonmonotonicSend = "J7" "send-order" "nonmonotonic-send"
         "a producer's acknowledged sends have increasing offsets",
-    Unseen = "J8" "unseen" "every acknowledged record is read by the end of the run",
-    IntermediateRead = "J9" "G1b"
+    Unseen = "J8" "all-records-read" "unseen"
+        "every acknowledged record is read by the end of the run",
+    IntermediateRead = "J9" "no-partial-read" "G1b"
         "a consumer never sees only part of a transaction's writes to a partition",
-    PrecommittedRead = "J10" "precommitted-read"
+    PrecommittedRead = "J10" "no-read-of-own-write" "precommitted-read"
         "a transaction never reads its own writes",
-    CircularRead = "J11" "G1c"
+    CircularRead = "J11" "no-circular-read" "G1c"
         "transactions never read each other's writes in a cycle",
-    StaleRead = "J12" "stale-balance"
+    StaleRead = "J12" "no-stale-balance" "stale-balance"
         "no ledger request acts on a balance that another request has since changed",
-    LegalTransition = "T1" "LegalTxnTransition"
+    LegalTransition = "T1" "transaction-states" "LegalTxnTransition"
         "a transactional ID makes only the state transitions that the protocol allows",
-    MarkerAttribution = "T2" "MarkerAttribution"
+    MarkerAttribution = "T2" "transaction-markers" "MarkerAttribution"
         "a marker ends exactly the open records of one transaction, as its coordinator decided",
-    AtomicVisibility = "T3" "AtomicVisibility"
+    AtomicVisibility = "T3" "atomic-visibility" "AtomicVisibility"
         "either all records of a transaction become visible, or none do",
-    NoAbortedRead = "T4" "NoAbortedRead"
+    NoAbortedRead = "T4" "no-aborted-read" "NoAbortedRead"
         "a read_committed consumer receives no record of an aborted or open transaction",
-    NoHangingTransaction = "T5" "NoHangingTxn"
+    NoHangingTransaction = "T5" "no-hanging-transaction" "NoHangingTxn"
         "at the end of the run, no open transaction blocks read_committed consumers",
-    LastStableBound = "T6" "LSOBound"
+    LastStableBound = "T6" "last-stable-offset" "LSOBound"
         "a broker's last stable offset never passes the first record of an open transaction",
-    SingleDecision = "T7" "SingleDecision"
+    SingleDecision = "T7" "single-decision" "SingleDecision"
         "a transaction is decided once, and the decision takes effect only after it is committed \
          to the log",
-    Fencing = "T8" "Fencing"
+    Fencing = "T8" "producer-fencing" "Fencing"
         "after a producer receives its epoch, no write from an earlier epoch of its ID is accepted",
-    OutcomeTruth = "T9" "OutcomeTruth"
+    OutcomeTruth = "T9" "reported-outcome" "OutcomeTruth"
         "the transaction outcome reported to a client matches what consumers see",
-    OffsetOutputAtomic = "T10" "OffsetOutputAtomic"
+    OffsetOutputAtomic = "T10" "atomic-offsets" "OffsetOutputAtomic"
         "a transaction's offset commits are applied if and only if its records are visible",
-    SingleOwner = "G1" "SingleOwner" "a partition is assigned to at most one member of a group",
-    NoTwoBelievers = "G2" "NoTwoBelievers"
+    SingleOwner = "G1" "single-assignment" "SingleOwner"
+        "a partition is assigned to at most one member of a group",
+    NoTwoBelievers = "G2" "single-owner" "NoTwoBelievers"
         "no two unfenced members of a group act as the owner of the same partition",
-    OffsetMonotone = "G3" "OffsetMonotone"
+    OffsetMonotone = "G3" "commit-order" "OffsetMonotone"
         "a group's committed offset never decreases unless it is reset",
-    CommitFencing = "G4" "CommitFencing"
+    CommitFencing = "G4" "commit-fencing" "CommitFencing"
         "an offset commit is accepted only from a current member of the group",
-    AckedCommitDurable = "G6" "AckedCommitDurable"
+    AckedCommitDurable = "G6" "commit-durable" "AckedCommitDurable"
         "an acknowledged offset commit is in the committed log and is not lost",
-    ResetPolicy = "G7" "ResetPolicy"
+    ResetPolicy = "G7" "offset-reset-policy" "ResetPolicy"
         "a consumer without a position starts where auto.offset.reset specifies, and skips \
          nothing else",
-    AtLeastOnce = "A1" "AtLeastOnce"
+    AtLeastOnce = "A1" "at-least-once" "AtLeastOnce"
         "every input record below the group's committed offset was processed",
-    ExactlyOnce = "A2" "ExactlyOnce"
+    ExactlyOnce = "A2" "exactly-once" "ExactlyOnce"
         "each input record produces its expected output, no more often than the delivery \
          guarantee allows",
-    PerKeyOrder = "A3" "PerKeyOrder" "the outputs for one key keep the order of their inputs",
-    Conservation = "L1" "Conservation" "money is neither created nor lost",
-    NoOverdraft = "L2" "NoOverdraft" "no account falls below its limit",
-    NoDoubleSpend = "L3" "NoDoubleSpend"
+    PerKeyOrder = "A3" "order-per-key" "PerKeyOrder"
+        "the outputs for one key keep the order of their inputs",
+    Conservation = "L1" "money-conserved" "Conservation"
+        "money is neither created nor lost",
+    NoOverdraft = "L2" "no-overdraft" "NoOverdraft"
+        "no account falls below its limit",
+    NoDoubleSpend = "L3" "no-double-spend" "NoDoubleSpend"
         "no request moves its money twice, and no funding pays out more than its amount",
-    DeterministicFold = "L4" "DeterministicFold"
+    DeterministicFold = "L4" "balance-matches-postings" "DeterministicFold"
         "an account's state equals the sum of its committed postings",
-    UserInvariant = "U1" "user" "a user-defined invariant holds",
-    AnsweredInTime = "D1" "AnsweredInTime"
+    UserInvariant = "U1" "user-invariant" "user"
+        "a user-defined invariant holds",
+    AnsweredInTime = "D1" "timely-response" "AnsweredInTime"
         "each request gets one response, as soon as possible and within its timeout",
-    NoFlood = "D2" "NoFlood" "no process retries the same request repeatedly without backoff",
-    TrueAnswer = "D3" "TrueAnswer"
+    NoFlood = "D2" "retry-backoff" "NoFlood"
+        "no process retries the same request repeatedly without backoff",
+    TrueAnswer = "D3" "broker-responses" "TrueAnswer"
         "a broker's responses match the state of its replicas, and every error has a cause",
-    JustReplica = "D4" "JustReplica"
+    JustReplica = "D4" "replica-roles" "JustReplica"
         "replica roles follow the metadata, and ISRs and high watermarks follow the fetches of \
          their epoch",
-    LogKnowledge = "D5" "LogKnowledge"
+    LogKnowledge = "D5" "log-state" "LogKnowledge"
         "a log's epoch, producer and transaction state matches its batches",
-    LogKeeping = "D6" "LogKeeping"
+    LogKeeping = "D6" "log-retention" "LogKeeping"
         "a log is flushed, deleted and compacted as its settings specify, and never deleted early",
-    JustVoter = "D7" "JustVoter"
+    JustVoter = "D7" "raft-voting" "JustVoter"
         "a controller votes, leads and resigns only as Raft allows, and persists its votes and \
          epochs",
-    JustController = "D8" "JustController"
+    JustController = "D8" "controller-changes" "JustController"
         "the controller carries out valid requests and makes no change without a cause",
-    JustClient = "D9" "JustClient"
+    JustClient = "D9" "client-calls" "JustClient"
         "a client completes each call once and on time, and follows its settings",
-    Calm = "D10" "Calm"
+    Calm = "D10" "stabilization" "Calm"
         "after faults end, the cluster stabilizes: no request is rejected or delayed, and no \
          process is fenced or reset",
-    JustCoordinator = "D11" "JustCoordinator"
+    JustCoordinator = "D11" "coordinator-timeouts" "JustCoordinator"
         "a coordinator removes exactly the members and transactions that time out, and rejects \
          old epochs",
 }

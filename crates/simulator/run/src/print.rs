@@ -5,6 +5,7 @@ use std::io::Write as _;
 
 use seedlog::collections::CompactSort as _;
 use seedlog_sim_check::Check;
+use seedlog_sim_cluster::scenario::InvariantName;
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::Fault;
 
@@ -140,21 +141,31 @@ fn verification(report: &Report) -> String {
     text.map(|text| unwrapped_row("untested", &text)).unwrap_or_default()
 }
 
-/// Describes the violated property in words, followed by its code for look-up.
+/// Describes the violated property in words, followed by the name of its invariant.
 #[must_use]
 pub fn property(finding: &Finding) -> String {
-    format!("{} ({})", finding.claim, check_label(&finding.code))
+    labeled(&finding.claim, &finding.code)
 }
 
-/// Formats the code of a check for text output, such as `check R4`.
+/// Adds the name of an invariant to what it states. A claim of the scenario is its own name.
+#[must_use]
+pub fn labeled(claim: &str, code: &str) -> String {
+    if code == InvariantName::CLAIMS.code {
+        return claim.into();
+    }
+    format!("{claim} ({})", check_label(code))
+}
+
+/// Formats the code of a check for text output, such as `invariant isr-complete` for `R4`.
 #[must_use]
 pub fn check_label(code: &str) -> String {
+    let id = InvariantName::find(code).map_or(code, |invariant| invariant.id);
     match code {
         // Users' tests match this text.
         "U1" => "U1 user".into(),
         "panic" => code.into(),
-        _ if code.starts_with('D') => format!("reference model, check {code}"),
-        _ => format!("check {code}"),
+        _ if code.starts_with('D') => format!("reference model, invariant {id}"),
+        _ => format!("invariant {id}"),
     }
 }
 

@@ -9,6 +9,7 @@ use super::excerpts::{BY_CAUSE, Excerpt};
 use super::{faults, glossary, roles};
 use crate::command::simulator::check::rules::RULES;
 use crate::command::simulator::held::INCONCLUSIVE_RUN;
+use crate::scenario::InvariantName;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -19,6 +20,8 @@ pub enum Kind {
     Cause,
     /// What `sim test` does to an application
     Fault,
+    /// What the simulator checks in every run
+    Invariant,
     /// The findings of `sim check`
     CheckRule,
     /// How `sim test` gives a role to a topic, a table or a field
@@ -33,8 +36,9 @@ impl Kind {
             Kind::Undecided => "reason for an undecided test",
             Kind::Cause => "cause",
             Kind::Fault => "fault",
-            Kind::CheckRule => "rule of sim check",
-            Kind::RoleRule => "rule that gives a role",
+            Kind::Invariant => "invariant of the simulator",
+            Kind::CheckRule => "finding of sim check",
+            Kind::RoleRule => "heuristic that gives a role",
             Kind::Term => "term",
         }
     }
@@ -44,8 +48,9 @@ impl Kind {
             Kind::Undecided => "Reasons for an undecided test (--kind undecided)",
             Kind::Cause => "Causes (--kind cause)",
             Kind::Fault => "Faults (--kind fault)",
-            Kind::CheckRule => "Rules of sim check (--kind check-rule)",
-            Kind::RoleRule => "Rules that give roles (--kind role-rule)",
+            Kind::Invariant => "Invariants of the simulator (--kind invariant)",
+            Kind::CheckRule => "Findings of sim check (--kind check-rule)",
+            Kind::RoleRule => "Heuristics that give roles (--kind role-rule)",
             Kind::Term => "Terms (--kind term)",
         }
     }
@@ -55,6 +60,7 @@ impl Kind {
             Kind::Undecided => "docs/reference/sim-test-undecided.md",
             Kind::Cause => "docs/reference/sim-test-causes.md",
             Kind::Fault => "docs/reference/sim-test-faults.md",
+            Kind::Invariant => "docs/reference/output.md",
             Kind::CheckRule => "docs/reference/sim-check-rules.md",
             Kind::RoleRule => "docs/reference/sim-test-rules.md",
             Kind::Term => "docs/reference/glossary.md",
@@ -83,8 +89,11 @@ pub struct Entry {
     pub excerpts: &'static [Excerpt],
 }
 
-/// Returns whether a name is an identifier, apart from its case and from hyphens for spaces.
+/// Returns whether a name is an identifier, apart from its case and from hyphens for spaces. An
+/// invariant also has its code and its counter as names.
 pub fn is_name_of(name: &str, id: &str) -> bool {
+    let invariant = InvariantName::find(name).or_else(|| InvariantName::of_counter(name));
+    let name = invariant.map_or(name, |invariant| invariant.id);
     name.replace(' ', "-").eq_ignore_ascii_case(&id.replace(' ', "-"))
 }
 
@@ -93,6 +102,7 @@ pub fn sections() -> Vec<Section> {
     all.push(simulated_runs());
     all.extend(causes());
     all.extend(faults::sections());
+    all.extend(invariants());
     all.push(check_rules());
     all.extend(roles::sections());
     all.extend(glossary::sections());
@@ -135,6 +145,9 @@ fn simulated_runs() -> Section {
     }
 }
 
+/// The title of the causes that `sim test` never names.
+pub const CLUSTER_CAUSES: &str = "Simulated and served clusters";
+
 const OF_CLUSTERS: &str = "The reports of `sim run`, `sim serve` and `sim check` have causes of \
     this group. Their fixes depend on your settings, so read the report, or run `sim explain` on \
     the scenario.";
@@ -148,7 +161,7 @@ fn causes() -> Vec<Section> {
     }));
     all.push(Section {
         kind: Kind::Cause,
-        title: "Simulated and served clusters",
+        title: CLUSTER_CAUSES,
         introduction: OF_CLUSTERS,
         entries: Cause::OF_CLUSTERS
             .iter()
@@ -207,6 +220,30 @@ const FULL_SUMMARIES: &[Summary] = &[
         text: "The consumer had no committed offset, and began after the records.",
     },
 ];
+
+fn invariants() -> Vec<Section> {
+    let mut all: Vec<Section> = Vec::new();
+    for InvariantName { id, code, group, claim, .. } in InvariantName::all() {
+        let entry = Entry {
+            id,
+            summary: sentence(claim),
+            details: format!("It belongs to the group \"{group}\". Its code in JSON is {code}."),
+            advice: "If a run violates it, run `sim explain` with the same scenario and seed."
+                .into(),
+            ..Entry::default()
+        };
+        match all.iter_mut().find(|section| section.title == group) {
+            Some(section) => section.entries.push(entry),
+            None => all.push(Section {
+                kind: Kind::Invariant,
+                title: group,
+                introduction: "",
+                entries: vec![entry],
+            }),
+        }
+    }
+    all
+}
 
 fn check_rules() -> Section {
     let entries = RULES.iter().map(|rule| Entry {

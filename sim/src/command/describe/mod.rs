@@ -1,4 +1,4 @@
-//! `sim describe`: explains the identifiers in reports. The reference pages have the same texts.
+//! `sim describe`: explains the identifiers in reports. The reference pages list them.
 
 mod entry;
 mod excerpts;

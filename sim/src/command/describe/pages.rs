@@ -5,16 +5,21 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use clap::{Args as _, Command};
 use seedlog_sim_judge::diagnosis::{self, Definition};
 use serde_json::{Map, Value};
 
-use super::entry::{Entry, Kind, Section, sections};
+use super::entry::{CLUSTER_CAUSES, Entry, Kind, Section, sections};
+use crate::command::test::TestArgs;
 
 const KEYS_PAGE: &str = "docs/reference/seedlog-toml.md";
 const SCHEMA_FILE: &str = "docs/reference/seedlog.schema.json";
 const WORDING_FILE: &str = "crates/shared/catalog/src/cause/generated.rs";
 /// The most values of a key that its row lists.
 const MAX_LISTED: usize = 8;
+/// The tables that only `sim test` writes. The schema describes them, and the page does not.
+const WRITTEN_TABLES: &[&str] =
+    &["test.containers", "test.fault.other", "test.fault.state", "test.trial"];
 const END: &str = "<!-- end generated -->";
 
 /// The text between `<!-- generated: NAME -->` and [`END`].
@@ -33,25 +38,25 @@ fn row(cells: &[&str]) -> String {
     format!("| {} |\n", Vec::from_iter(cells).join(" | "))
 }
 
-fn table(section: &Section, has_advice: bool) -> String {
-    let columns = if has_advice { 3 } else { 2 };
-    let mut text = row(&["Identifier", "Meaning", "What to do"][..columns]);
-    text += &format!("{}|\n", "|---".repeat(columns));
-    for Entry { id, summary, details, advice, .. } in &section.entries {
-        text += &row(&[&*format!("`{id}`"), &format!("{summary} {details}"), advice][..columns]);
+fn table(section: &Section) -> String {
+    let mut text = row(&["Identifier", "Meaning"]) + "|---|---|\n";
+    for Entry { id, summary, details, .. } in &section.entries {
+        text += &row(&[&format!("`{id}`"), &format!("{summary} {details}")]);
     }
     text
 }
 
-/// Returns a heading and a table for each section of a kind.
+/// Returns a heading and a list for each section of a kind. `sim describe` has the details.
 fn chapters(kind: Kind) -> Block {
     let mut parts = Vec::new();
-    for section in sections().iter().filter(|section| section.kind == kind) {
+    let is_listed = |section: &&Section| section.kind == kind && section.title != CLUSTER_CAUSES;
+    for section in sections().iter().filter(is_listed) {
         parts.push(format!("## {}\n", section.title));
         if !section.introduction.is_empty() {
             parts.push(format!("{}\n", section.introduction));
         }
-        parts.push(table(section, true));
+        let item = |Entry { id, summary, .. }: &Entry| format!("- `{id}`: {summary}\n");
+        parts.push(section.entries.iter().map(item).collect());
     }
     Block { page: kind.page(), name: "identifiers", text: parts.join("\n") }
 }
@@ -85,7 +90,16 @@ fn keys_of_table(table: &Value) -> String {
     let keys: &Map<String, Value> = table["properties"].as_object().expect("it has keys");
     let mut rows = String::new();
     let mut shared = Vec::new();
+    let mut options = Vec::new();
+    let command = TestArgs::augment_args(Command::new("test"));
     for (name, key) in keys {
+        let is_option = command.get_arguments().any(|option| option.get_long() == Some(name));
+        // `setup` and `upgrade` have further forms in a file.
+        let is_plain = key["items"]["$ref"].is_null() && name != "upgrade";
+        if table["title"] == "[test]" && is_option && is_plain {
+            options.push(format!("`{name}`"));
+            continue;
+        }
         if is_shared(key) {
             shared.push(format!("`{name}`"));
             continue;
@@ -104,6 +118,9 @@ fn keys_of_table(table: &Value) -> String {
     if !rows.is_empty() {
         let _ = writeln!(text, "| Key | Value | Meaning |\n|---|---|---|\n{rows}");
     }
+    if !options.is_empty() {
+        let _ = writeln!(text, "`sim test --help` describes these: {}.\n", options.join(", "));
+    }
     if !shared.is_empty() {
         let _ =
             writeln!(text, "It takes these keys of [`[test]`](#test): {}.\n", shared.join(", "));
@@ -113,8 +130,9 @@ fn keys_of_table(table: &Value) -> String {
 
 fn keys() -> Block {
     let schema = seedlog_sim_test::test_file_schema();
-    let tables = schema["definitions"].as_object().expect("it has tables").values();
-    let mut text: String = tables.map(keys_of_table).collect();
+    let mut tables = schema["definitions"].as_object().expect("it has tables").clone();
+    tables.retain(|name, _| !WRITTEN_TABLES.contains(&name.as_str()));
+    let mut text: String = tables.values().map(keys_of_table).collect();
     let all = schema["properties"].as_object().expect("it has keys").iter();
     let others = all.filter(|(_, key)| key["$ref"].is_null()).map(|(name, _)| format!("`{name}`"));
     let _ = writeln!(
@@ -130,11 +148,7 @@ fn blocks() -> Vec<Block> {
     let mut all =
         vec![chapters(Kind::Undecided), chapters(Kind::Cause), chapters(Kind::CheckRule), keys()];
     for section in sections().iter().filter(|section| section.kind == Kind::Fault) {
-        all.push(Block {
-            page: Kind::Fault.page(),
-            name: section.title,
-            text: table(section, false),
-        });
+        all.push(Block { page: Kind::Fault.page(), name: section.title, text: table(section) });
     }
     all
 }

@@ -23,10 +23,10 @@ roles! {
         InputTopic: "A topic is an input.";
         IgnoredTopic: "A topic is not judged.";
         TokensInTopic: "A topic with tokens is an output.";
-        ConsumedTopic: "A topic lies between two steps of the application, so only a loss counts.";
+        ConsumedTopic: "A topic is intermediate, so only a loss counts.";
         UncountableTopic: "A topic has an unknown role.";
-        StateTopic: "A topic holds the state of a stream processor.";
-        FrameworkTopic: "A topic is a framework's bookkeeping.";
+        StateTopic: "A topic is internal, and holds the state of a stream processor.";
+        FrameworkTopic: "A topic is internal to a framework.";
         DeadLetterName: "A topic or table is for dead letters, by its name.";
         FailureName: "A topic or table is for failed inputs, by its name.";
         RetryName: "A topic or table is for retries, by its name.";

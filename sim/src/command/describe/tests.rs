@@ -78,6 +78,14 @@ fn each_row_of_the_glossary_is_a_term() {
 }
 
 #[test]
+fn an_invariant_has_its_name_its_code_and_its_counter() {
+    for name in ["acknowledged-durable", "R11", "check.R11", "check.acknowledged-durable"] {
+        let text = describe(name).unwrap();
+        assert!(text.starts_with("acknowledged-durable (invariant of the simulator)\n"), "{text}");
+    }
+}
+
+#[test]
 fn a_link_becomes_a_path() {
     assert_eq!(
         plain("In [x], set [`[[a]]`](b.md#c) or [d](../e.md)."),

@@ -170,8 +170,11 @@ pub enum Command<A: Arguments> {
     /// A node recording (`seedlog broker --record`) contains every input of the node. The replay
     /// feeds them to the same state machine, and checks its internal invariants after every step.
     ///
-    /// Exit codes are those of `sim run`. After an upgrade, the events of a simulation can differ
-    /// from the recorded ones, and the output then has a note. A run that differs and holds exits
+    /// For any other file, it prints the right command: `sim test --replay` for a replay file of
+    /// `sim test`, and `sim run` for the script of `sim shrink`.
+    ///
+    /// Exit codes are those of `sim run`. A later version gives the same events, unless it corrects
+    /// a bug in the simulated code. The output then has a note. A run that differs and holds exits
     /// with 3 (undecided) only if more than a fifth of its decisions could not be applied, or with
     /// `--exact` or `--delays`. A node exits with 3 at the first step whose effects differ from the
     /// recorded ones.

@@ -96,6 +96,20 @@ pub enum RecordingError {
     Unreadable { file: String, source: Unreadable },
     #[error("{file}: is a recording; use `sim replay`, or pass its scenario instead")]
     NotAScenario { file: String },
+    #[error(
+        "{word} is a replay file of `sim test`, which starts your application; run `sim test \
+         --replay {word}`",
+        word = shell_word(file)
+    )]
+    ReplayFile { file: String },
+    #[error("{word} is a test file; run `sim test {word}`", word = shell_word(file))]
+    TestFile { file: String },
+    #[error(
+        "{word} is not a recording; if it is a scenario, such as one from `sim shrink`, run `sim \
+         run {word}`",
+        word = shell_word(file)
+    )]
+    Scenario { file: String },
     #[error("{file}: is a recording, which fixes the seed and settings; omit --seed and --set")]
     Overridden { file: String },
     #[error(

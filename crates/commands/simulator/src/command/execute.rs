@@ -99,7 +99,7 @@ pub fn command(args: &RunArgs) -> Result<u8, CommandError> {
     } else if args.verbose {
         print::in_full(&report, &around(again(), &report))
     } else {
-        held::report(&report, &scenario.claims, &around(again(), &report))
+        held::report(&report, &scenario, &around(again(), &report))
     };
     let output = Output { json: args.json, ..Output::default() };
     Ok(output.write(CommandReport::new(report.verdict, text, report.json()))?)

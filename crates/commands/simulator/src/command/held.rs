@@ -2,8 +2,9 @@
 
 use super::print::{self, row};
 use crate::delivery::{Note, Statement};
-use crate::run::{Report, Verdict};
+use crate::run::{Report, Verdict, shell_word};
 use crate::scenario::claims::{Claim, ClaimKind};
+use crate::scenario::{InvariantName, Scenario};
 
 /// The number of lines in a report up to its verdict.
 const HEADING_LINES: usize = 2;
@@ -11,14 +12,13 @@ const HEADING_LINES: usize = 2;
 /// What `sim describe` explains for an undecided run.
 pub const INCONCLUSIVE_RUN: &str = "inconclusive-run";
 
-/// Formats the default report of a run with these claims.
+/// Formats the default report of a run.
 ///
 /// If the run held, its failed sends and delays come last. Records that were lost, duplicated or
 /// reordered stay near the verdict, even if the claims allow them.
-pub fn report(report: &Report, claims: &[Claim], timeline: &[String]) -> String {
+pub fn report(report: &Report, scenario: &Scenario, timeline: &[String]) -> String {
     if report.verdict == Verdict::Undecided {
-        let help = row("help", &format!("sim describe {INCONCLUSIVE_RUN}"));
-        return print::report(report, timeline) + &help;
+        return print::report(report, timeline) + &next_steps(report, scenario);
     } else if report.verdict != Verdict::Held || report.checks.is_empty() {
         return print::report(report, timeline);
     }
@@ -32,7 +32,27 @@ pub fn report(report: &Report, claims: &[Claim], timeline: &[String]) -> String 
     let text = print::report(&result, timeline);
     let mut lines = text.split_inclusive('\n');
     let heading: String = lines.by_ref().take(HEADING_LINES).collect();
-    heading + &passed(claims) + &lines.collect::<String>() + &disruptions(allowed)
+    heading + &passed(&scenario.claims) + &lines.collect::<String>() + &disruptions(allowed)
+}
+
+/// Suggests commands for an undecided run.
+fn next_steps(report: &Report, scenario: &Scenario) -> String {
+    let mut text = String::new();
+    if let Some(run) = report.run_arguments() {
+        let mut sweep = format!("sim sweep {}", shell_word(&scenario.file));
+        sweep.extend(scenario.overrides.iter().map(|text| format!(" --set {}", shell_word(text))));
+        text += &format!(
+            "\nNothing was violated with this seed. To try others:\n{sweep} --seeds 0..20\n"
+        );
+        let is_unused = |name| InvariantName::of_counter(name).is_some() && report.count(name) == 0;
+        if scenario.require.iter().any(|bound| bound.at_least > 0 && is_unused(&bound.name)) {
+            text += &format!(
+                "\nIf that invariant does not apply to your settings, remove it from `require`, or \
+                 ignore that list:\nsim run {run} --set 'require=[]'\n"
+            );
+        }
+    }
+    text + "\n" + &row("help", &format!("sim describe {INCONCLUSIVE_RUN}"))
 }
 
 /// Returns whether a statement is about an error or a delay, and not about a harmed record.

@@ -31,7 +31,7 @@ use seedlog_sim_run::print;
 
 use self::cli::{Arguments, Cli, Command};
 use crate::analysis::{parallel, verify};
-use crate::check::Check;
+use crate::scenario::InvariantName;
 
 /// Prints the error of a command, if there is one, and returns the exit code.
 #[must_use]
@@ -102,15 +102,15 @@ pub fn dispatch<A: Arguments>(command: &Command<A>) -> Result<Option<u8>, Box<dy
     }))
 }
 
-/// Formats the table of all checks and their codes.
+/// Formats the table of all invariants.
 fn invariants() -> String {
-    let row = |it: &Check| {
-        format!("| {} | {} | {} | {} |\n", it.code(), it.name(), it.group(), it.claim())
+    let row = |InvariantName { id, code, group, claim, .. }| {
+        format!("| {id} | {code} | {group} | {claim} |\n")
     };
-    let rows: String = Check::ALL.iter().map(row).collect();
+    let rows: String = InvariantName::all().map(row).collect();
     format!(
-        "\n# Invariants\n\nThe checks, by the codes that reports and scenarios use:\n\n\
-         | Code | Name | Group | Invariant |\n|---|---|---|---|\n{rows}"
+        "\n# Invariants\n\nMessages use the name, and JSON the code. Scenarios accept both.\n\n\
+         | Name | Code | Group | Invariant |\n|---|---|---|---|\n{rows}"
     )
 }
 

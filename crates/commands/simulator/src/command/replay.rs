@@ -7,21 +7,25 @@ use super::cli::ReplayArgs;
 use super::error::{CommandError, RecordingError};
 use super::{execute, held, node, print};
 use crate::run::{Recording, Run};
+use crate::scenario::InvariantName;
 use crate::scenario::text::read_file;
 
 /// Replays a run, and reports where it diverges from the recording.
 pub fn command(args: &ReplayArgs) -> Result<u8, CommandError> {
     let file = args.recording.display().to_string();
+    let text = if is_recording(&args.recording) {
+        None
+    } else {
+        Some(read_file(&args.recording, "pass a file written by `sim run --record`")?)
+    };
+    text.iter().try_for_each(|text| reject_other_file(&file, text))?;
     if args.html.is_some() {
         return Err(RecordingError::NotServed { file }.into());
     }
-    if is_recording(&args.recording) {
-        return Ok(node::command(args)?);
-    }
+    let Some(text) = text else { return Ok(node::command(args)?) };
     if args.trace || args.state_changes {
         return Err(RecordingError::TraceOfSimulation { file }.into());
     }
-    let text = read_file(&args.recording, "pass a file written by `sim run --record`")?;
     let recording = Recording::parse(&file, &text)?;
     let make = || Run::replaying(recording.clone(), args.delays);
     let mut replayed = replay(make()?, &recording);
@@ -54,23 +58,41 @@ pub fn command(args: &ReplayArgs) -> Result<u8, CommandError> {
         }
     } else {
         let run = make()?;
-        let claims = run.scenario.claims.clone();
+        let scenario = run.scenario.clone();
         let timeline = execute::around(run, report);
         let text = if args.verbose {
             print::in_full(report, &timeline)
         } else {
-            held::report(report, &claims, &timeline)
+            held::report(report, &scenario, &timeline)
         };
         print::out(&format!("{text}{note}\n"));
     }
     Ok(code)
 }
 
+/// Fails with the right command for a scenario, a test file or a replay file of `sim test`.
+///
+/// Those of `sim test` start programs, which `sim replay` never does.
+fn reject_other_file(file: &str, text: &str) -> Result<(), RecordingError> {
+    let Ok(table) = text.parse::<toml::Table>() else { return Ok(()) };
+    let file = file.to_owned();
+    match table.get("test") {
+        Some(test) if test.get("fault").is_some() => Err(RecordingError::ReplayFile { file }),
+        Some(_) => Err(RecordingError::TestFile { file }),
+        None if Recording::is_one(text) || table.contains_key("digest") => Ok(()),
+        None => Err(RecordingError::Scenario { file }),
+    }
+}
+
 /// Returns the line that states whether the replay matched the recording.
 fn note(replayed: &Replayed, recording: &Recording, other_delays: bool) -> String {
     let outcome = |verdict: &str, broken: &[String]| match broken {
         [] => verdict.to_string(),
-        codes => format!("{verdict} ({})", codes.join(", ")),
+        codes => {
+            let name = |code| InvariantName::find(code).map_or(code, |invariant| invariant.id);
+            let names = Vec::from_iter(codes.iter().map(|code| name(code.as_str())));
+            format!("{verdict} ({})", names.join(", "))
+        }
     };
     let then = outcome(&recording.verdict, &recording.broken);
     let Some((before, after)) = replayed.parted else {

@@ -56,7 +56,7 @@ function eventRow(event, attributes) {
   },
   element("time", {}, seconds(ms)),
   element("span", { class: "what" },
-    isBroken ? element("em", {}, `${run.broken.code} violated`) : null,
+    isBroken ? element("em", {}, `${run.broken.id} violated`) : null,
     element("b", {}, actorOf(run, run.events[event])), " ", element("bdi", {}, first),
     " ", element("span", { class: "notes" }, rest.map(text => `· ${text}`).join(" "))));
 }

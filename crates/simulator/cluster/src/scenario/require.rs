@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use seedlog::event::CoveragePoint;
-use seedlog_sim_check::Check;
 use seedlog_sim_world::Fault;
 
+use super::invariant::InvariantName;
 use super::read::Table;
 use super::script::condition::state_of;
 use super::text::Error;
@@ -16,7 +16,7 @@ use crate::app::AppTally;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Requirement {
     /// The counter, such as `acked`, `consumed`, `consumed.percent` (per 100 acknowledged),
-    /// `leaders`, `controllers`, `fault.KIND`, `check.CODE` or `sometimes.NAME`.
+    /// `leaders`, `controllers`, `fault.KIND`, `check.NAME` or `sometimes.NAME`.
     pub name: String,
     pub at_least: u64,
 }
@@ -30,7 +30,8 @@ pub struct Limit {
 
 /// The codes of the invariants that the run loop checks itself: liveness, script assertions, and
 /// the scenario's claims.
-pub const RUN_INVARIANTS: [&str; 3] = ["L0", "S1", "S2"];
+pub const RUN_INVARIANTS: [&str; 3] =
+    [InvariantName::PROGRESS.code, InvariantName::SCRIPT.code, InvariantName::CLAIMS.code];
 
 /// The counters of clients and coordinators, other than `coordinators.STATE`.
 pub const COUNTERS: [&str; 7] =
@@ -49,26 +50,24 @@ fn is_counted(name: &str) -> bool {
     if let Some(fault) = name.strip_prefix("fault.") {
         return Fault::ALL.iter().any(|known| known.name() == fault);
     }
-    if let Some(code) = name.strip_prefix("check.") {
-        return Check::ALL.iter().any(|known| known.code() == code);
-    }
     if let Some(point) = name.strip_prefix("sometimes.") {
         return CoveragePoint::ALL.iter().any(|known| known.name() == point);
     }
     is_counter(name)
+        || InvariantName::of_counter(name).is_some()
         || matches!(name, "acked" | "consumed" | "consumed.percent" | "leaders" | "controllers")
 }
 
-/// Reads `violates = ["R3", "R4"]`.
+/// Reads `violates = ["isr-complete", "R3"]`, and returns the codes.
 pub(super) fn expected_violations(root: &mut Table<'_>) -> Result<Vec<Arc<str>>, Error> {
     let mut codes = Vec::new();
-    for (location, code) in root.strings("violates")? {
-        let checked = Check::ALL.iter().any(|check| check.code() == code);
-        if !checked && !RUN_INVARIANTS.contains(&&*code) {
-            let fix = "use the code of an invariant, such as R4; the report of a run lists them";
-            return Err(root.error("violates", location, format!("unknown code {code:?}"), fix));
-        }
-        codes.push(Arc::from(code));
+    for (location, name) in root.strings("violates")? {
+        let Some(invariant) = InvariantName::find(&name) else {
+            let message = format!("unknown invariant {name:?}");
+            let fix = "use a name such as isr-complete; `sim script` lists them";
+            return Err(root.error("violates", location, message, fix));
+        };
+        codes.push(Arc::from(invariant.code));
     }
     Ok(codes)
 }
@@ -98,7 +97,7 @@ pub(super) fn requirements(
                         published, received, processed, processed.rate, processed.worst, \
                         applied, failed, retries, deadletters, duplicates, paused, busiest, \
                         malformed, reprocessed, \
-                        fault.KIND, check.CODE or sometimes.NAME";
+                        fault.KIND, check.INVARIANT or sometimes.NAME";
             let message = format!("invalid requirement {text:?}");
             return Err(root.error("require", location, message, fix));
         };

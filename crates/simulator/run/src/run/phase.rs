@@ -6,6 +6,7 @@ use seedlog::ids::{CallId, NodeId};
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_check::{Check, Checkers};
 use seedlog_sim_cluster::cluster::{Setup, Timer};
+use seedlog_sim_cluster::scenario::InvariantName;
 use seedlog_sim_cluster::scenario::script::{Action, Part, Role};
 use seedlog_sim_conformance::unsettled;
 use seedlog_sim_world::Fault;
@@ -471,5 +472,4 @@ impl Run {
     }
 }
 
-const PROGRESS: &str = "once enough servers are healthy, partitions have leaders and full ISRs, \
-                        sends are acknowledged, and consumers and applications read all records";
+const PROGRESS: &str = InvariantName::PROGRESS.claim;

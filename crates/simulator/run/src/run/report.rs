@@ -1,6 +1,7 @@
 //! The result of a run: its verdict, and everything that is reported with it.
 
 pub use seedlog_catalog::text::shell_word;
+use seedlog_sim_cluster::scenario::InvariantName;
 use serde_json::{Value, json};
 
 use seedlog::event::CoveragePoint;
@@ -348,6 +349,13 @@ impl RunView<'_> {
             if count < *at_least {
                 let mut reason =
                     format!("the scenario requires {name} >= {at_least}, but the run has {count}");
+                if let Some(InvariantName { id, claim, .. }) = InvariantName::of_counter(name) {
+                    reason = format!(
+                        "the scenario requires {} of the invariant {id} ({claim}), but the run has \
+                         {count}",
+                        delivery::counted(*at_least, "check")
+                    );
+                }
                 if self.watch.is_served() && !scenario.workload.automatic {
                     reason += "; to run its simulated clients, add --set workload.automatic=true";
                 }
@@ -495,7 +503,7 @@ impl Report {
                 if let Some(point) = name.strip_prefix("sometimes.") {
                     return listed(&self.sometimes, point);
                 }
-                let code = name.strip_prefix("check.").unwrap_or(name);
+                let code = InvariantName::of_counter(name).map_or(name, |invariant| invariant.code);
                 let mut checks = self.checks.iter();
                 checks.find(|(known, ..)| known == code).map_or(0, |(_, _, checked, _)| *checked)
             }

@@ -369,7 +369,7 @@ impl Session {
             let check = violation.check;
             let detail = self.run.view().name_topics(violation.detail.clone());
             self.outputs
-                .push(Output::Notice(format!("check {} is violated: {detail}", check.code())));
+                .push(Output::Notice(format!("invariant {} is violated: {detail}", check.id())));
         }
         self.reported_violations = violations.len();
     }

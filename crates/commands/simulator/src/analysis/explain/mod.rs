@@ -178,7 +178,7 @@ pub fn explain(whole: &Recording, options: &Options) -> Result<Explained, crate:
     Ok(explained)
 }
 
-/// Names a violated property briefly: `lost = 0` or `check R4`.
+/// Names a violated property briefly: `lost = 0` or `invariant isr-complete`.
 fn short_name(finding: &Finding) -> String {
     finding.scenario_claim().map_or_else(|| print::check_label(&finding.code), str::to_owned)
 }

@@ -10,6 +10,7 @@ use serde::Serialize;
 use crate::analysis::execute;
 use crate::run::diagram::{Fact, Kind, Replica, Row};
 use crate::run::{Diagram, Finding, Line, Moment, Report, Run, Verdict};
+use crate::scenario::InvariantName;
 use crate::scenario::script::Role;
 
 /// The maximum number of partitions whose replicas are shown.
@@ -28,6 +29,7 @@ struct TimelineLine {
 
 #[derive(Serialize)]
 struct ShownViolation {
+    id: String,
     code: String,
     name: String,
     claim: String,
@@ -106,7 +108,8 @@ impl RunData {
         let mut shown = RunData {
             verdict: verdict.name(),
             broken: finding.cloned().map(|Finding { code, name, claim, detail, .. }| {
-                ShownViolation { code, name, claim, detail }
+                let id = InvariantName::find(&code).map_or(code.clone(), |found| found.id.into());
+                ShownViolation { id, code, name, claim, detail }
             }),
             total: diagram.rows.len(),
             end: finding.and(diagram.rows.len().checked_sub(1)),

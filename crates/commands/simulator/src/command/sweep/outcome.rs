@@ -72,7 +72,7 @@ impl Outcome {
     pub fn describe_failure(&self) -> String {
         let Outcome { scenario, seed, verdict, repro, .. } = self;
         let describe = |Violation { code, claim, detail }: &Violation| {
-            format!("{claim} ({}); observed: {detail}", print::check_label(code))
+            format!("{}; observed: {detail}", print::labeled(claim, code))
         };
         let text = self.violations.first().map_or_else(|| self.reason.clone(), describe);
         let is_deviation = self.violations.first().is_some_and(|it| it.code.starts_with('D'));
