@@ -20,6 +20,8 @@ use crate::released::sim_in;
 mod clerk;
 #[path = "guide/links.rs"]
 mod links;
+#[path = "guide/reports.rs"]
+mod reports;
 #[path = "guide/seats.rs"]
 mod seats;
 
@@ -129,8 +131,8 @@ fn the_reference_lists_every_check() {
     let (_, reference) = sim_in(root(), "script");
     for check in Check::ALL {
         let code = check.code();
-        let name = check.name();
-        let row = format!("| {code} | {name} | {} | {} |", check.group(), check.claim());
+        let id = check.id();
+        let row = format!("| {id} | {code} | {} | {} |", check.group(), check.claim());
         assert!(reference.contains(&row), "`sim script` needs this row:\n{row}");
         let letter = format!("(`{}`)", code.trim_end_matches(char::is_numeric));
         assert!(page.contains(&letter), "docs/reference/output.md must explain {letter}");
@@ -197,8 +199,6 @@ fn commands_print_the_output_that_the_pages_show() {
     let folder = crate::shrink::folder("pages");
     let scenario = &blocks_of("docs/how-to/write-a-scenario.md", "toml")[0];
     fs::write(folder.join("orders.toml"), scenario).expect("the file is written");
-    let properties = &blocks_of("README.md", "properties")[0];
-    fs::write(folder.join("producer.properties"), properties).expect("the file is written");
     // Some commands appear on several pages, and are run only once.
     let mut outputs: BTreeMap<String, String> = BTreeMap::new();
     let mut broken = Vec::new();

@@ -496,6 +496,7 @@ fn may_be_exempt(name: &str) -> bool {
         "sim/tests/test/",
         "crates/services/",
         "crates/tools/mutation-",
+        "tests/guide/reports.rs",
         "tests/released.rs",
     ];
     prefixes.iter().any(|prefix| name.starts_with(prefix))
@@ -581,6 +582,7 @@ fn an_import_with_io_is_found() {
 fn every_scenario_begins_with_its_claim_and_is_run_by_a_test() {
     let tests: String =
         files("tests", "rs").iter().map(|path| fs::read_to_string(path).unwrap()).collect();
+    let index = fs::read_to_string(root().join("scenarios/README.md")).unwrap();
     let mut broken = Vec::new();
     for path in files("scenarios", "toml") {
         let name = path.strip_prefix(root()).unwrap().display().to_string();
@@ -593,6 +595,10 @@ fn every_scenario_begins_with_its_claim_and_is_run_by_a_test() {
         let whole = ["zoo/", "holes/", "repros/"].iter().any(|folder| name.contains(folder));
         if !whole && !tests.contains(&format!("\"{stem}\"")) {
             broken.push(format!("{name}: no test in tests/ names it"));
+        }
+        let link = format!("]({})", name.trim_start_matches("scenarios/"));
+        if !whole && !index.contains(&link) {
+            broken.push(format!("{name}: scenarios/README.md does not list it"));
         }
     }
     report("a scenario is a claim that a test runs", &broken);

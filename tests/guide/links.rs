@@ -5,8 +5,15 @@ use std::path::Path;
 
 use super::{pages, read, root};
 
-/// Generated pages that link to the manual.
-const REPORTS: [&str; 3] = ["reports/mutation.md", "reports/scenarios.md", "reports/zoo.md"];
+/// The other pages that link to the manual.
+const OTHER_PAGES: &[&str] = &[
+    "examples/README.md",
+    "reports/mutation.md",
+    "reports/performance.md",
+    "reports/scenarios.md",
+    "reports/zoo.md",
+    "scenarios/README.md",
+];
 
 /// Returns the lines of a page that are outside fenced code blocks.
 fn prose(text: &str) -> Vec<&str> {
@@ -60,7 +67,7 @@ fn paths(text: &str) -> Vec<&str> {
 #[test]
 fn relative_links_and_anchors_resolve() {
     let mut broken = Vec::new();
-    for page in pages().into_iter().chain(REPORTS.map(str::to_owned)) {
+    for page in pages().into_iter().chain(OTHER_PAGES.iter().map(ToString::to_string)) {
         let text = read(&page);
         let file = root().join(&page);
         let dead = links(&text).into_iter().filter(|link| !resolves(&file, link));

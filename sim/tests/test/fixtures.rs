@@ -1,6 +1,8 @@
 //! `--try`, `--setup` and records from a command, with the program in `application.rs`.
 
 use std::fs;
+use std::io::Write as _;
+use std::path::Path;
 
 use super::application::project;
 use super::verdicts::{KILL, expect, run};
@@ -50,4 +52,34 @@ fn one_process_builds_the_records_of_a_step() {
     expect(replay(script), 0, "held");
     assert_eq!(fs::read_to_string(directory.join("starts")).expect("it has run"), "\n");
     expect(replay("echo ERROR no fixture >&2"), 2, "no fixture");
+}
+
+/// Returns the first code block of a page of the manual that has this text after its fence.
+fn block_of(page: &str, kind: &str) -> String {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs").join(page);
+    let text = fs::read_to_string(path).expect("the page exists");
+    let (_, rest) = text.split_once(&format!("```{kind}\n")).expect("the page has the block");
+    rest.split("```").next().expect("the block has an end").into()
+}
+
+/// These commands write no recording, from which the guide could be generated.
+#[test]
+fn init_and_try_print_what_the_guide_shows() {
+    let python =
+        Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-tools/venv/bin/python");
+    if super::skip_without_namespaces() {
+        return;
+    } else if !python.exists() {
+        writeln!(std::io::stderr(), "skipped: run scripts/install-test-tools").unwrap();
+        return;
+    }
+    let guide = "how-to/test-an-application.md";
+    let directory = super::directory("guide");
+    fs::create_dir(directory.join(".git")).unwrap();
+    fs::write(directory.join("billing.py"), block_of("getting-started.md", "python")).unwrap();
+    let python = python.to_str().unwrap();
+    expect(run(&directory, &["init", "--", python, "billing.py"]), 0, "seedlog.toml");
+    let file = fs::read_to_string(directory.join("seedlog.toml")).unwrap();
+    assert_eq!(file.replace(python, "python"), block_of(guide, "toml"));
+    expect(run(&directory, &["test", "--try"]), 0, &block_of(guide, "text"));
 }
