@@ -53,6 +53,15 @@ fn without_violates_a_known_issue_is_counted_and_the_run_holds() {
     }
 }
 
+/// The leader has restarted its log, and so has forgotten the epoch of the newer coordinator.
+#[test]
+fn the_marker_of_a_replaced_coordinator_is_a_late_marker() {
+    let text = include_str!("../scenarios/swarm_expiry.toml");
+    let report = run(text, &["seed=181727511584814".into(), "aim=true".into()]);
+    assert_eq!(report.verdict, Verdict::Held, "{:?}", report.findings.first());
+    assert_eq!(report.holes, [(KnownIssue::LateMarker, 1)]);
+}
+
 #[test]
 fn a_claim_about_data_that_is_no_longer_checked_is_undecided() {
     let overrides = ["claims.duplicated=0".into(), "violates=[]".into()];

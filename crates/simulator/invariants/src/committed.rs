@@ -75,7 +75,7 @@ impl Checkers {
 
     /// Returns the time up to which some broker may have expired idle producers. A follower that
     /// restarts its log inherits that state from its leader.
-    fn expired(&self) -> Timestamp {
+    pub(super) fn expired(&self) -> Timestamp {
         let latest = self.nodes.values().filter_map(|server| server.latest_time).max();
         latest.map_or(Timestamp::NONE, |it| it.saturating_sub(self.settings.producer_expiration))
     }

@@ -235,6 +235,11 @@ impl Partition {
         self.replicas.get(&node).map(|replica| &replica.log)
     }
 
+    /// Returns the offset at which a broker last restarted its log.
+    pub(crate) fn restart_of(&self, node: NodeId) -> Offset {
+        self.replicas.get(&node).map_or(Offset::ZERO, |replica| replica.restart)
+    }
+
     /// Replaces a restarted broker's replica with the log and log start offset on its disk.
     pub fn recover(
         &mut self,
@@ -250,7 +255,7 @@ impl Partition {
         if !self.compactions.is_empty() {
             log.recall(|batch| self.compactions.with_original_digest(batch, &self.created));
         }
-        let restart = self.replicas.get(&node).map_or(Offset::ZERO, |replica| replica.restart);
+        let restart = self.restart_of(node);
         // Batches that were lost below the log start are never fetched again.
         let restart = if whole < begins { restart.max(begins) } else { restart };
         // A power loss may undo a truncation. Later writes are then lost, regardless of the log's
@@ -386,7 +391,7 @@ impl Partition {
         cx: &PartitionContext<'_>,
         checks: &mut CheckResults,
     ) {
-        let restart = self.replicas.get(&node).map_or(Offset::ZERO, |replica| replica.restart);
+        let restart = self.restart_of(node);
         let term = self.leaders.entry(epoch).or_insert(Term { leader: node, restart });
         term.restart = term.restart.max(restart);
         let leader = term.leader;

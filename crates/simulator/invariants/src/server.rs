@@ -20,6 +20,7 @@ use super::Checkers;
 use super::known_issue::KnownIssue;
 use super::partition::Partition;
 use super::shadow::{RecoveredLog, ShadowBatch};
+use crate::transaction::late_marker::Leader;
 
 /// The checkers' state for one server.
 #[derive(Clone, Debug, Default)]
@@ -271,9 +272,7 @@ impl Checkers {
         match name {
             ShadowName::Metadata => self.quorum.appended(node, batch, &mut self.checks),
             ShadowName::Partition(id) => {
-                let held = || self.partitions.get(&id)?.held(node);
-                let is_late =
-                    self.transactions.markers.ends_the_next(self.checks.event(), &batch, held);
+                let is_late = self.is_late_marker(node, id, &batch);
                 if is_late && self.checks.issues.excuse(KnownIssue::LateMarker) {
                     self.partitions.values_mut().for_each(|partition| partition.exempt = true);
                 }
@@ -281,6 +280,20 @@ impl Checkers {
                 partition.appended(node, batch, &mut self.checks);
             }
         }
+    }
+
+    /// Returns whether a batch that is being appended is a case of [`KnownIssue::LateMarker`].
+    fn is_late_marker(&mut self, node: NodeId, id: PartitionId, batch: &ShadowBatch) -> bool {
+        let event = self.checks.event();
+        if !self.transactions.markers.has_arrived(event) {
+            return false;
+        }
+        let expired = self.expired();
+        let Some(partition) = self.partitions.get(&id) else { return false };
+        let Some(log) = partition.held(node) else { return false };
+        let leader = Leader { partition: id, log, restart: partition.restart_of(node), expired };
+        let markers = &mut self.transactions.markers;
+        markers.escapes_fencing(batch, &leader) || markers.ends_the_next(batch, log)
     }
 
     fn removed(&mut self, node: NodeId, log: LogId) {

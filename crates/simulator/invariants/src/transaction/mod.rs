@@ -8,7 +8,7 @@ mod client;
 mod coordinator;
 mod fencing;
 mod late;
-mod late_marker;
+pub(crate) mod late_marker;
 mod orphans;
 mod partial;
 mod replaced;
