@@ -75,7 +75,7 @@ const SHORT_DELIVERY: Cause =
 const SHORT_RETENTION: Cause = &["topic.retention.ms=1000"];
 
 /// Each scenario's claims, the settings that violate them, and a seed that shows the violation.
-const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 154] = [
+const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 156] = [
     ("asymmetric_partition", &[ClaimKind::Lost], ACKS_1, 2),
     ("asymmetric_partition", &[ClaimKind::Doubled], ACKS_1, 1),
     ("asymmetric_partition", &[ClaimKind::Reordered], ACKS_1, 0),
@@ -83,6 +83,7 @@ const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 154] = [
     ("at_least_once", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
     ("at_least_once", &[ClaimKind::Skipped], APP_COMMITS_FIRST, 0),
     ("at_most_once", &[ClaimKind::Blocked], LATE_FENCING, 0),
+    ("atomic_visibility", &[ClaimKind::Aborted], UNCOMMITTED, 1),
     ("atomic_visibility", &[ClaimKind::Blocked], LATE_FENCING, 1),
     ("broken_connections", &[ClaimKind::Lost, ClaimKind::Doubled, ClaimKind::Reordered], ACKS_1, 0),
     ("broker_failover", &[ClaimKind::Lost], ACKS_1, 0),
@@ -117,6 +118,7 @@ const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 154] = [
     ("damaged_logs", &[ClaimKind::Lost], ACKS_1, 1),
     ("disk_faults", &[ClaimKind::Lost], ACKS_1, 1),
     ("disk_faults", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("eos_pipeline", &[ClaimKind::Doubled], APP_COMMITS_LAST, 1),
     ("eos_pipeline", &[ClaimKind::Skipped], APP_COMMITS_FIRST, 0),
     ("eos_pipeline", &[ClaimKind::Blocked], LATE_FENCING, 0),
     ("everything", &[ClaimKind::Repeated], APP_COMMITS_LAST, 0),

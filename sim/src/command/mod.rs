@@ -61,7 +61,7 @@ pub fn main() -> ExitCode {
 /// Returns a one-line message if the command line, or a file that it names, is invalid.
 pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
     let words = Vec::from_iter(words);
-    match simulator::parse(&words, |sim| sim.mut_subcommand("test", test_help::with_details)) {
+    match simulator::parse(&words, with_help) {
         Ok(command) => dispatch(&command, &words).map_err(|error| error.to_string()),
         Err(error) if error.kind() == ErrorKind::DisplayHelp && test_help::is_short(&words) => {
             print::out(test_help::SHORT);
@@ -69,6 +69,11 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
         }
         Err(error) => simulator::report_usage(&error),
     }
+}
+
+fn with_help(sim: clap::Command) -> clap::Command {
+    sim.mut_subcommand("test", test_help::with_details)
+        .mut_subcommand("init", test_help::with_images)
 }
 
 /// Runs a command and returns its exit code.
@@ -153,9 +158,6 @@ mod tests {
         let good = file("good.toml", b"# A claim.\n");
         let bytes = file("bytes.toml", b"# A claim.\nseed = 1\n# \xff\n");
         let empty = file("empty.toml", b" \n");
-        let test = file("test.toml", b"[test]\ncommand = 'true'\n");
-        let replay = file("replay.toml", b"[test]\ncommand = 'true'\nfault = []\n");
-        let cut = file("cut.toml", b"digest = '0'\n");
         let (folder, _) = good.rsplit_once('/').expect("the path has a directory");
         let seed = "expected a whole number from 0 to 18446744073709551615";
         let table = [
@@ -208,6 +210,27 @@ mod tests {
                 "--from 9 is after --to 3: nothing to print".into(),
             ),
             (
+                format!("sweep {good} --seeds 5..5"),
+                "invalid value '5..5' for '--seeds <SEEDS>': \"5..5\" is not a range of seeds; \
+                 write it like 0..200"
+                    .into(),
+            ),
+        ];
+        for (line, expected) in table {
+            assert_eq!(sim(&format!("sim {line}")), Err(expected), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_file_for_another_command_gets_that_command() {
+        let good = file("scenario.toml", b"# A claim.\n");
+        let test = file("test.toml", b"[test]\ncommand = 'true'\n");
+        let replay = file("replay.toml", b"[test]\ncommand = 'true'\nfault = []\n");
+        let cut = file("cut.toml", b"digest = '0'\n");
+        let log = file("billing.log", b"an error\n");
+        let trials = file("test.trials", b"seedlog trials 1\n");
+        let table = [
+            (
                 format!("replay {good}"),
                 format!(
                     "{good} is not a recording; if it is a scenario, such as one from `sim \
@@ -222,13 +245,15 @@ mod tests {
                      `sim test --replay {replay}`"
                 ),
             ),
-            (format!("replay {cut}"), format!("{cut}:1: file: is missing; record the run again")),
             (
-                format!("sweep {good} --seeds 5..5"),
-                "invalid value '5..5' for '--seeds <SEEDS>': \"5..5\" is not a range of seeds; \
-                 write it like 0..200"
-                    .into(),
+                format!("replay {log}"),
+                format!("{log}: is not a recording; pass a file that was written with --record"),
             ),
+            (
+                format!("test --replay {trials}"),
+                format!("{trials} is a recording; run `sim replay {trials}`"),
+            ),
+            (format!("replay {cut}"), format!("{cut}:1: file: is missing; record the run again")),
         ];
         for (line, expected) in table {
             assert_eq!(sim(&format!("sim {line}")), Err(expected), "{line}");

@@ -9,16 +9,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Once;
 
 use clap::Args;
+use seedlog_recording::{Origin, is_recording};
 use seedlog_sim_test::{
     Console, Effects, Note, Outcome, Resume, SearchOptions, Shard, Spec, Test, search, try_inputs,
 };
 
 use super::cli::{ShardChoice, shard};
-use super::error::CommandError;
+use super::error::{CommandError, RecordingError};
 use super::output::{Case, CommandReport, Output, Suite, check_file, warn};
 use super::sweep::fleet;
 use super::{page, print, progress};
-use crate::run::{Verdict, shell_word};
+use crate::run::{Recording, Verdict, shell_word};
 
 /// The file that `sim init` writes.
 pub const DEFAULT_FILE: &str = "seedlog.toml";
@@ -235,6 +236,16 @@ fn test_file(
     }
 }
 
+/// Fails if a file is for `sim replay`.
+fn reject_recording(path: &Path) -> Result<(), RecordingError> {
+    // Reading from a pipe would consume its content.
+    let is_simulation = || std::fs::read_to_string(path).is_ok_and(|text| Recording::is_one(&text));
+    if path.is_file() && (Origin::of(path).is_some() || is_recording(path) || is_simulation()) {
+        return Err(RecordingError::NotATest { file: path.display().to_string() });
+    }
+    Ok(())
+}
+
 /// Returns whether the user at the terminal lets the application connect to a server.
 #[expect(clippy::disallowed_methods, reason = "it waits for the user")]
 fn is_allowed(server: &str) -> bool {
@@ -292,6 +303,7 @@ pub fn command(args: &TestArgs, words: &[OsString]) -> Result<u8, CommandError> 
     let mut spec = args.spec.clone();
     let file = test_file(args, &mut spec, &mut options)?;
     let file = file.as_deref();
+    file.map_or(Ok(()), reject_recording)?;
     file.map_or(Ok(()), seedlog_sim_init::check_edited)?;
     let mut test = Test::with_options(file, spec, options).map_err(CommandError::Test)?;
     test.warnings().for_each(|warning| warn(&warning));

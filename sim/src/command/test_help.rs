@@ -2,7 +2,8 @@
 
 use std::ffi::OsString;
 
-use clap::Command;
+use clap::{Args as _, Command};
+use seedlog_sim_test::ContainerOptions;
 
 pub const WIDTH: usize = 80;
 /// The indentation of the description of an option.
@@ -157,10 +158,17 @@ pub fn with_details(command: Command) -> Command {
     command
 }
 
+/// Lists the options about images under their own heading.
+pub fn with_images(command: Command) -> Command {
+    let images = ContainerOptions::augment_args(Command::new("images"));
+    command.mut_args(|option| {
+        let is_listed = images.get_arguments().any(|other| other.get_id() == option.get_id());
+        if is_listed { option.help_heading("Images and deploys") } else { option }
+    })
+}
+
 #[cfg(test)]
 mod tests {
-    use clap::Args as _;
-
     use super::*;
     use crate::command::test::TestArgs;
 

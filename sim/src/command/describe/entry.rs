@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::excerpts::{BY_CAUSE, Excerpt};
 use super::{faults, glossary, roles};
+use crate::check::Check;
 use crate::command::simulator::check::rules::RULES;
 use crate::command::simulator::held::INCONCLUSIVE_RUN;
 use crate::scenario::InvariantName;
@@ -77,6 +78,13 @@ pub struct Section {
     pub entries: Vec<Entry>,
 }
 
+impl Section {
+    /// Returns the page of the manual that lists its entries.
+    pub fn page(&self) -> &'static str {
+        if self.title == CLUSTER_CAUSES { Kind::Invariant.page() } else { self.kind.page() }
+    }
+}
+
 /// The texts are Markdown, with links that start in `docs/reference/`. All but the summary may
 /// be empty.
 #[derive(Default)]
@@ -93,7 +101,10 @@ pub struct Entry {
 /// invariant also has its code and its counter as names.
 pub fn is_name_of(name: &str, id: &str) -> bool {
     let invariant = InvariantName::find(name).or_else(|| InvariantName::of_counter(name));
-    let name = invariant.map_or(name, |invariant| invariant.id);
+    let check = Check::ALL
+        .iter()
+        .find(|check| check.name() == name && name.starts_with(char::is_uppercase));
+    let name = invariant.map(|found| found.id).or(check.map(|found| found.id())).unwrap_or(name);
     name.replace(' ', "-").eq_ignore_ascii_case(&id.replace(' ', "-"))
 }
 

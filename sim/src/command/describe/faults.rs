@@ -63,20 +63,19 @@ fn entry(action: Action) -> Entry {
     let general =
         Action::VARIANTS.iter().filter(|other| **other != action && action.is_skipped_by(**other));
     let options = Vec::from_iter(general.map(|other| format!("`--skip {}`", other.name())));
-    let mut details = action.details().to_owned();
+    let mut advice = format!(
+        "It belongs to the class `{}`. If it cannot happen to your application, pass `--skip {}`.",
+        action.class().name(),
+        action.name()
+    );
     if !options.is_empty() {
-        details += &format!(" It is also left out by {}.", options.join(" or "));
+        advice += &format!(" It is also left out by {}.", options.join(" or "));
     }
     Entry {
         id: action.name(),
         summary: action.summary().into(),
-        details: details.trim_start().into(),
-        advice: format!(
-            "It belongs to the class `{}`. If it cannot happen to your application, pass \
-             `--skip {}`.",
-            action.class().name(),
-            action.name()
-        ),
+        details: action.details().into(),
+        advice,
         ..Entry::default()
     }
 }

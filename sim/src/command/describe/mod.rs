@@ -125,7 +125,7 @@ fn to_json(section: &Section, entry: &Entry) -> Value {
         "details": optional(&entry.details),
         "advice": optional(&entry.advice),
         "examples": entry.excerpts,
-        "page": section.kind.page(),
+        "page": section.page(),
     })
 }
 
@@ -144,7 +144,7 @@ fn explain(section: &Section, entry: &Entry) -> String {
     for excerpt in entry.excerpts {
         let _ = write!(text, "\n\n{excerpt}");
     }
-    format!("{text}\n\nReference: {}\n", section.kind.page())
+    format!("{text}\n\nReference: {}\n", section.page())
 }
 
 /// Lists each identifier on one line, so that `grep` finds it with its summary.

@@ -1,6 +1,7 @@
 //! Keeps the generated parts of the manual up to date. With `UPDATE_DOCS=1`, the test writes them.
 #![expect(clippy::disallowed_methods, reason = "the test reads and writes the manual")]
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,8 +19,7 @@ const WORDING_FILE: &str = "crates/shared/catalog/src/cause/generated.rs";
 /// The most values of a key that its row lists.
 const MAX_LISTED: usize = 8;
 /// The tables that only `sim test` writes. The schema describes them, and the page does not.
-const WRITTEN_TABLES: &[&str] =
-    &["test.containers", "test.fault.other", "test.fault.state", "test.trial"];
+const WRITTEN_TABLES: &[&str] = &["test.containers", "test.fault.state", "test.trial"];
 const END: &str = "<!-- end generated -->";
 
 /// The text between `<!-- generated: NAME -->` and [`END`].
@@ -90,14 +90,15 @@ fn keys_of_table(table: &Value) -> String {
     let keys: &Map<String, Value> = table["properties"].as_object().expect("it has keys");
     let mut rows = String::new();
     let mut shared = Vec::new();
-    let mut options = Vec::new();
+    let mut options: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let command = TestArgs::augment_args(Command::new("test"));
     for (name, key) in keys {
         let is_option = command.get_arguments().any(|option| option.get_long() == Some(name));
         // `setup` and `upgrade` have further forms in a file.
         let is_plain = key["items"]["$ref"].is_null() && name != "upgrade";
+        let value = describe_type(key).replace("string or list or table", "[strings](#values)");
         if table["title"] == "[test]" && is_option && is_plain {
-            options.push(format!("`{name}`"));
+            options.entry(value).or_default().push(format!("`{name}`"));
             continue;
         }
         if is_shared(key) {
@@ -107,8 +108,6 @@ fn keys_of_table(table: &Value) -> String {
         let is_required =
             table["required"].as_array().is_some_and(|all| all.contains(&name.as_str().into()));
         let note = if is_required { "Required. " } else { "" };
-        let mut value = describe_type(key);
-        value = value.replace("string or list or table", "[strings](#values)");
         rows += &row(&[
             &format!("`{name}`"),
             &value,
@@ -119,7 +118,9 @@ fn keys_of_table(table: &Value) -> String {
         let _ = writeln!(text, "| Key | Value | Meaning |\n|---|---|---|\n{rows}");
     }
     if !options.is_empty() {
-        let _ = writeln!(text, "`sim test --help` describes these: {}.\n", options.join(", "));
+        text += "`sim test --help` describes the other keys:\n\n| Keys | Value |\n|---|---|\n";
+        text.extend(options.iter().map(|(value, names)| row(&[&names.join(", "), value])));
+        text.push('\n');
     }
     if !shared.is_empty() {
         let _ =
@@ -147,6 +148,10 @@ fn keys() -> Block {
 fn blocks() -> Vec<Block> {
     let mut all =
         vec![chapters(Kind::Undecided), chapters(Kind::Cause), chapters(Kind::CheckRule), keys()];
+    for section in sections().iter().filter(|section| section.title == CLUSTER_CAUSES) {
+        let ids = Vec::from_iter(section.entries.iter().map(|entry| format!("`{}`", entry.id)));
+        all.push(Block { page: section.page(), name: "causes", text: ids.join(", ") + "\n" });
+    }
     for section in sections().iter().filter(|section| section.kind == Kind::Fault) {
         all.push(Block { page: Kind::Fault.page(), name: section.title, text: table(section) });
     }

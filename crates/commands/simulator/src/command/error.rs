@@ -104,6 +104,10 @@ pub enum RecordingError {
     ReplayFile { file: String },
     #[error("{word} is a test file; run `sim test {word}`", word = shell_word(file))]
     TestFile { file: String },
+    #[error("{file}: is not a recording; pass a file that was written with --record")]
+    NotARecording { file: String },
+    #[error("{word} is a recording; run `sim replay {word}`", word = shell_word(file))]
+    NotATest { file: String },
     #[error(
         "{word} is not a recording; if it is a scenario, such as one from `sim shrink`, run `sim \
          run {word}`",

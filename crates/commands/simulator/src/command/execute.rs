@@ -97,7 +97,7 @@ pub fn command(args: &RunArgs) -> Result<u8, CommandError> {
     } else if args.trace {
         print::in_full(&report, &events_before(again(), &report))
     } else if args.verbose {
-        print::in_full(&report, &around(again(), &report))
+        held::verbose_report(&report, &scenario, &around(again(), &report))
     } else {
         held::report(&report, &scenario, &around(again(), &report))
     };

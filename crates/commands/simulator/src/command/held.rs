@@ -35,22 +35,30 @@ pub fn report(report: &Report, scenario: &Scenario, timeline: &[String]) -> Stri
     heading + &passed(&scenario.claims) + &lines.collect::<String>() + &disruptions(allowed)
 }
 
-/// Suggests commands for an undecided run.
+/// Formats the report of `--verbose`.
+pub fn verbose_report(report: &Report, scenario: &Scenario, timeline: &[String]) -> String {
+    print::in_full(report, timeline) + &next_steps(report, scenario)
+}
+
+/// Suggests commands if a run is undecided.
 fn next_steps(report: &Report, scenario: &Scenario) -> String {
-    let mut text = String::new();
-    if let Some(run) = report.run_arguments() {
-        let mut sweep = format!("sim sweep {}", shell_word(&scenario.file));
-        sweep.extend(scenario.overrides.iter().map(|text| format!(" --set {}", shell_word(text))));
+    if report.verdict != Verdict::Undecided {
+        return String::new();
+    }
+    let mut arguments = shell_word(&scenario.file);
+    arguments.extend(scenario.overrides.iter().map(|text| format!(" --set {}", shell_word(text))));
+    let mut text = format!(
+        "\nTo look for a violation with other seeds:\nsim sweep {arguments} --seeds 0..20\n"
+    );
+    let missed = scenario.require.iter().find(|bound| report.count(&bound.name) < bound.at_least);
+    if let Some(bound) = missed.filter(|bound| report.count(&bound.name) == 0) {
+        let name = InvariantName::of_counter(&bound.name).map_or(&*bound.name, |found| found.id);
         text += &format!(
-            "\nNothing was violated with this seed. To try others:\n{sweep} --seeds 0..20\n"
+            "\nIf your settings rule out {name}, no seed can hold until you remove it from \
+             `require`.\nTo ignore that list, and check only what still applies:\n\
+             sim run {arguments} --seed {} --set 'require=[]'\n",
+            report.seed
         );
-        let is_unused = |name| InvariantName::of_counter(name).is_some() && report.count(name) == 0;
-        if scenario.require.iter().any(|bound| bound.at_least > 0 && is_unused(&bound.name)) {
-            text += &format!(
-                "\nIf that invariant does not apply to your settings, remove it from `require`, or \
-                 ignore that list:\nsim run {run} --set 'require=[]'\n"
-            );
-        }
     }
     text + "\n" + &row("help", &format!("sim describe {INCONCLUSIVE_RUN}"))
 }

@@ -61,7 +61,7 @@ pub fn command(args: &ReplayArgs) -> Result<u8, CommandError> {
         let scenario = run.scenario.clone();
         let timeline = execute::around(run, report);
         let text = if args.verbose {
-            print::in_full(report, &timeline)
+            held::verbose_report(report, &scenario, &timeline)
         } else {
             held::report(report, &scenario, &timeline)
         };
@@ -74,12 +74,17 @@ pub fn command(args: &ReplayArgs) -> Result<u8, CommandError> {
 ///
 /// Those of `sim test` start programs, which `sim replay` never does.
 fn reject_other_file(file: &str, text: &str) -> Result<(), RecordingError> {
-    let Ok(table) = text.parse::<toml::Table>() else { return Ok(()) };
+    if Recording::is_one(text) {
+        return Ok(());
+    }
     let file = file.to_owned();
-    match table.get("test") {
-        Some(test) if test.get("fault").is_some() => Err(RecordingError::ReplayFile { file }),
+    let Ok(table) = text.parse::<toml::Table>() else {
+        return Err(RecordingError::NotARecording { file });
+    };
+    match table.get("test").and_then(toml::Value::as_table) {
+        Some(test) if test.contains_key("fault") => Err(RecordingError::ReplayFile { file }),
         Some(_) => Err(RecordingError::TestFile { file }),
-        None if Recording::is_one(text) || table.contains_key("digest") => Ok(()),
+        None if table.contains_key("digest") => Ok(()),
         None => Err(RecordingError::Scenario { file }),
     }
 }

@@ -42,7 +42,7 @@ pub fn definitions() -> Value {
 
 fn test() -> Table {
     let description = "The application, its inputs and the search. Most keys are also options of \
-        `sim test`, which the descriptions name as such: `--isolate` is `isolate = true`.";
+        `sim test`: `--isolate` is `isolate = true`.";
     Table::new("[test]", description)
         .options()
         .key("directory", string(), "The working directory of all commands, relative to the file.")
