@@ -12,6 +12,8 @@ from pathlib import Path
 
 # JSON output is unstable. Cargo must not get this variable, which would start a new build.
 UNSTABLE = {"RUSTC_BOOTSTRAP": "1"}
+# It has no items. Only `cargo check` builds it, so it would look removed in a build of the tests.
+EMPTY_PACKAGE = "seedlog-test-features"
 
 
 def output_of(command, directory=None, variables=None):
@@ -49,7 +51,9 @@ class Build:
         self.packages = [
             package
             for package in metadata["packages"]
-            if package["id"] in metadata["workspace_members"] and package["id"] in self.libraries
+            if package["id"] in metadata["workspace_members"]
+            and package["id"] in self.libraries
+            and package["name"] != EMPTY_PACKAGE
         ]
 
     def document(self):
