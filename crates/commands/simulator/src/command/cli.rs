@@ -91,9 +91,9 @@ pub enum Command<A: Arguments> {
     Doctor(A::Doctor),
     /// Explain an identifier from a report, or list them all.
     ///
-    /// Knows the reasons for an undecided test, the causes, the faults, the invariants, the findings
-    /// of `sim check`, the heuristics that give roles to topics, tables and fields, and the terms
-    /// of the glossary. Common causes come with wrong and corrected code.
+    /// Knows the reasons for an undecided test, the causes, the faults, the invariants, the
+    /// findings of `sim check`, the heuristics that give roles to topics, tables and fields, and
+    /// the terms of the glossary. Common causes come with wrong and corrected code.
     #[command(after_help = "Examples:\n  sim describe no-output\n  \
         sim describe --kind fault\n  \
         sim describe --schema > seedlog.schema.json")]
