@@ -11,7 +11,8 @@ use std::{fs, thread};
 
 use crate::peers::{ClientProgram, jars, scratch_dir};
 use crate::support::{
-    Brokers, FAST_SETTINGS, TestProcess, follow_requests, free_ports, skipped, succeeds, wait_until,
+    Brokers, FAST_SETTINGS, TestProcess, follow_requests, free_ports, signal, skipped, succeeds,
+    wait_until,
 };
 use crate::transactions::{PACED, each_output_once};
 use crate::{accounts, applications, connect, load, streams};
@@ -76,7 +77,7 @@ impl Kafka {
 impl Brokers for Kafka {
     fn stop(&mut self, broker: usize) {
         let process = &mut self.nodes[broker - 1].process;
-        assert!(succeeds("kill", &[&process.id().to_string()]));
+        signal("-TERM", &process.id().to_string());
         let _ = process.wait();
     }
 

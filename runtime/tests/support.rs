@@ -28,7 +28,7 @@ impl Watchdog {
         let (alive, dropped) = mpsc::channel();
         thread::spawn(move || {
             if dropped.recv_timeout(PROCESS_TIMEOUT) == Err(RecvTimeoutError::Timeout) {
-                succeeds("kill", &["-KILL", &id]);
+                try_signal("-KILL", &id);
             }
         });
         Watchdog { _alive: alive }
@@ -148,8 +148,13 @@ pub fn assert_exits(command: &mut Command, code: i32, message: &str) {
     assert!(actual == Some(code) && stderr.contains(message), "{command:?}: {actual:?} {stderr}");
 }
 
+/// Uses the shell's `kill`, because a minimal system has no program of that name.
+fn try_signal(signal: &str, process: &str) -> bool {
+    succeeds("sh", &["-c", &format!("kill {signal} {process}")])
+}
+
 pub fn signal(signal: &str, process: &str) {
-    assert!(succeeds("kill", &[signal, process]), "kill {signal} {process}");
+    assert!(try_signal(signal, process), "kill {signal} {process}");
 }
 
 /// A cluster whose brokers can be stopped and started. Brokers are numbered from 1.

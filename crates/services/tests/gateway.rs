@@ -140,8 +140,8 @@ async fn acknowledged_messages_survive_broker_and_gateway_shutdown() {
     tokio::time::sleep(Duration::from_secs(1)).await;
     gateway.brokers.stop(1).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
-    let id = gateway.process.id().expect("the gateway is running").to_string();
-    let killed = Command::new("kill").arg(id).status().await;
+    let id = gateway.process.id().expect("the gateway is running");
+    let killed = Command::new("sh").args(["-c", &format!("kill {id}")]).status().await;
     assert!(killed.expect("kill runs").success());
     assert!(gateway.process.wait().await.expect("the gateway exits").success());
     let mut missing: Vec<String> = callers.join_all().await.concat();

@@ -1,7 +1,5 @@
 //! The simulated clock. The slow tests need `scripts/install-test-tools`.
 
-use std::path::Path;
-
 use super::{becomes_true, directory, finish, is_clean, pids, start, stop};
 
 const LONG_OUTAGE: &str = "action = 'outage'\nseconds = 660";
@@ -15,8 +13,7 @@ fn replay(mode: &str, fault: &str, options: &[&str], expected_code: i32) -> Stri
          topic = 'invoices'\nafter-inputs = 31\n"
     );
     std::fs::write(directory.join("fault.toml"), file).expect("the file is writable");
-    let tools = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-tools");
-    let python = tools.join("venv/bin/python").display().to_string();
+    let python = super::python();
     let service = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/test/service.py");
     let rest = ["--replay", "fault.toml", "--reruns", "1", "--", &python, service, mode];
     let (code, output) = finish(start(&directory, &[options, &rest].concat()));

@@ -1,26 +1,21 @@
 //! A seed decides a trial of `service.py`, and a whole search.
 
 use std::fs;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
 use super::verdicts::{expect, run};
-use super::{directory, skip_without_namespaces};
+use super::{directory, skip_without_namespaces, skip_without_python};
 
 const SERVICE: &str = include_str!("service.py");
 
 /// Returns a directory with the service and a test file, unless this system cannot repeat a trial.
 pub fn project(name: &str, mode: &str) -> Option<PathBuf> {
-    let python =
-        Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-tools/venv/bin/python");
-    if !python.exists() {
-        writeln!(std::io::stderr(), "skipped: run scripts/install-test-tools").expect("it prints");
-        return None;
-    } else if skip_without_namespaces() {
+    if skip_without_python() || skip_without_namespaces() {
         return None;
     }
+    let python = super::python();
     let directory = directory(name);
     let file = format!(
         "[test]\ncommand = [{python:?}, 'service.py', '{mode}']\ninput = 'orders'\n\

@@ -26,8 +26,7 @@ fn project(name: &str) -> PathBuf {
 }
 
 fn replay(directory: &Path, mode: &str, keys: &str) -> (Option<i32>, String) {
-    let python =
-        Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-tools/venv/bin/python");
+    let python = super::python();
     let file = format!(
         "[test]\ncommand = [{python:?}, 'service.py', '{mode}']\ninput = 'orders'\n\
          output = 'invoices'\ncount = 20\nreruns = 1\n{keys}\n{FAILED_SEND}"
@@ -38,6 +37,9 @@ fn replay(directory: &Path, mode: &str, keys: &str) -> (Option<i32>, String) {
 
 #[test]
 fn a_silent_loss_shows_the_line_that_waits_for_the_send() {
+    if super::skip_without_python() {
+        return;
+    }
     let directory = project("place");
     let place = format!("place:   {} waits for the send to invoices", place_of("producer.flush()"));
     let output = expect(replay(&directory, "drops", "clock = 'simulated'"), 1, &place);

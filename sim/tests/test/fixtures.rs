@@ -1,7 +1,6 @@
 //! `--try`, `--setup` and records from a command, with the program in `application.rs`.
 
 use std::fs;
-use std::io::Write as _;
 use std::path::Path;
 
 use super::application::project;
@@ -65,19 +64,14 @@ fn block_of(page: &str, kind: &str) -> String {
 /// These commands write no recording, from which the guide could be generated.
 #[test]
 fn init_and_try_print_what_the_guide_shows() {
-    let python =
-        Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-tools/venv/bin/python");
-    if super::skip_without_namespaces() {
-        return;
-    } else if !python.exists() {
-        writeln!(std::io::stderr(), "skipped: run scripts/install-test-tools").unwrap();
+    if super::skip_without_python() || super::skip_without_namespaces() {
         return;
     }
     let guide = "how-to/test-an-application.md";
     let directory = super::directory("guide");
     fs::create_dir(directory.join(".git")).unwrap();
     fs::write(directory.join("billing.py"), block_of("getting-started.md", "python")).unwrap();
-    let python = python.to_str().unwrap();
+    let python = &super::python();
     expect(run(&directory, &["init", "--", python, "billing.py"]), 0, "seedlog.toml");
     let file = fs::read_to_string(directory.join("seedlog.toml")).unwrap();
     assert_eq!(file.replace(python, "python"), block_of(guide, "toml"));

@@ -1,7 +1,6 @@
 //! `--isolate`. The slow test needs `scripts/install-test-tools` and user namespaces.
 
 use std::net::TcpListener;
-use std::path::Path;
 
 use super::{directory, finish, skip_without_namespaces, start};
 
@@ -51,8 +50,7 @@ fn no_command_reaches_a_server_outside_its_trial() {
 fn built_in_addresses_and_ports_allow_second_instances_and_parallel_trials() {
     let outside = Outside::start();
     let port = outside.port().to_string();
-    let tools = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-tools");
-    let python = tools.join("venv/bin/python").display().to_string();
+    let python = super::python();
     let service = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/test/built_in.py");
     let options = ["--isolate", "--jobs", "2", "--faults", "crashes,deploys", "--count", "20"];
     let command = ["--", &python, service, &port];

@@ -66,6 +66,22 @@ fn skip_without_namespaces() -> bool {
     true
 }
 
+/// Returns the Python with confluent-kafka that `scripts/install-test-tools` installs.
+fn python() -> String {
+    let tools = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-tools");
+    tools.join("venv/bin/python").display().to_string()
+}
+
+/// Returns whether [`python`] is missing, and says so.
+fn skip_without_python() -> bool {
+    let is_missing = !Path::new(&python()).exists();
+    if is_missing {
+        let reason = "confluent-kafka for Python is missing; run scripts/install-test-tools";
+        writeln!(std::io::stderr(), "skipped: {reason}").expect("stderr is writable");
+    }
+    is_missing
+}
+
 /// Returns the exit code, and stdout followed by stderr.
 fn finish(sim: Child) -> (Option<i32>, String) {
     let output = sim.wait_with_output().expect("sim exits");

@@ -1,7 +1,5 @@
 //! Tests of formats, bad records and operations. They need `scripts/install-test-tools`.
 
-use std::path::Path;
-
 use super::{directory, finish, start};
 
 /// One fault at one of the programs in this directory.
@@ -29,8 +27,7 @@ impl Replay {
             "[[test.fault]]\naction = '{action}'\nprocess = 'copy'\nafter-inputs = 15\n{keys}"
         );
         std::fs::write(directory.join("fault.toml"), file).expect("the file is writable");
-        let tools = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-tools");
-        let python = tools.join("venv/bin/python").display().to_string();
+        let python = super::python();
         let program = format!("{}/tests/test/{program}", env!("CARGO_MANIFEST_DIR"));
         let options = ["--replay", "fault.toml", "--reruns", "1", "--json", "--claim", claims];
         let arguments = [&options[..], &["--", &python, &program, mode]].concat();
