@@ -425,6 +425,16 @@ fn regression_seeds_of_conformance_checks_hold() {
     }
 }
 
+/// The consumer's metadata lacks the only reachable broker, and connections to the others time out.
+#[test]
+fn a_client_returns_to_its_bootstrap_servers_if_no_known_broker_is_reachable() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/swarm_recovery.toml");
+    let scenario = Scenario::load(&path, &["aim=true".to_owned()]);
+    let scenario = Arc::new(scenario.unwrap_or_else(|error| panic!("{error}")));
+    let report = execute(&scenario, 175_642_616_889_916);
+    assert_eq!(report.verdict, Verdict::Held, "{:?}", report.findings.first());
+}
+
 /// The leader stays paused. It accepts connections, and is the only broker that the producer uses.
 #[test]
 fn a_client_gets_metadata_elsewhere_if_its_broker_hangs() {

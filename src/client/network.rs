@@ -75,11 +75,18 @@ struct Refresh {
     stale: Option<NodeId>,
     /// When the first Metadata request since the last response was sent.
     waiting_since: Option<Instant>,
+    /// When the client began to look for any broker, if it has not heard from one since.
+    searching_since: Option<Instant>,
 }
 
 /// After this long without a Metadata response, a broker that times out is avoided. A hung broker
 /// still accepts connections, and could otherwise get every request.
 const UNRESPONSIVE: Duration = Duration::from_secs(50);
+
+/// After this long without reaching any broker, the bootstrap servers are tried first. While
+/// connections time out, some known broker is always past its backoff, and would get every attempt.
+/// This is the default of Kafka's `metadata.recovery.rebootstrap.trigger.ms`.
+const REBOOTSTRAP: Duration = Duration::from_secs(300);
 
 /// The result of an input that the client must handle.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -110,6 +117,7 @@ impl<T> Network<T> {
                 dialled: None,
                 stale: None,
                 waiting_since: None,
+                searching_since: None,
             },
         }
     }
@@ -202,7 +210,11 @@ impl<T> Network<T> {
             return;
         }
         let known = self.metadata.brokers.len();
-        for (first, count) in [(0, known), (known, self.bootstrap.len())] {
+        let mut groups = [(0, known), (known, self.bootstrap.len())];
+        if *self.refresh.searching_since.get_or_insert(now) + REBOOTSTRAP <= now {
+            groups.reverse();
+        }
+        for (first, count) in groups {
             let free: Vec<(NodeId, &Endpoint)> = (self.candidates().skip(first).take(count))
                 .filter(|(node, _)| !self.channels.is_dialling(node))
                 .filter(|(node, _)| !self.channels.is_open(node))
@@ -303,6 +315,7 @@ impl<T> Network<T> {
         match input {
             Input::Wake => NetworkEvent::Failed(self.expire(now, rng, out)),
             Input::Opened { conn } => {
+                self.refresh.searching_since = None;
                 self.channels.opened(conn);
                 NetworkEvent::Nothing
             }
@@ -311,6 +324,7 @@ impl<T> Network<T> {
                 None => NetworkEvent::Nothing,
             },
             Input::Response { conn, correlation, response } => {
+                self.refresh.searching_since = None;
                 self.on_response(now, conn, correlation, response, rng)
             }
             // A client accepts no requests and has no disk.
