@@ -159,7 +159,7 @@ pub fn labeled(claim: &str, code: &str) -> String {
 /// Formats the code of a check for text output, such as `invariant isr-complete` for `R4`.
 #[must_use]
 pub fn check_label(code: &str) -> String {
-    let id = InvariantName::find(code).map_or(code, |invariant| invariant.id);
+    let id = InvariantName::id_of(code);
     match code {
         // Users' tests match this text.
         "U1" => "U1 user".into(),

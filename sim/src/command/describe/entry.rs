@@ -97,15 +97,22 @@ pub struct Entry {
     pub excerpts: &'static [Excerpt],
 }
 
-/// Returns whether a name is an identifier, apart from its case and from hyphens for spaces. An
-/// invariant also has its code and its counter as names.
-pub fn is_name_of(name: &str, id: &str) -> bool {
-    let invariant = InvariantName::find(name).or_else(|| InvariantName::of_counter(name));
-    let check = Check::ALL
-        .iter()
-        .find(|check| check.name() == name && name.starts_with(char::is_uppercase));
-    let name = invariant.map(|found| found.id).or(check.map(|found| found.id())).unwrap_or(name);
-    name.replace(' ', "-").eq_ignore_ascii_case(&id.replace(' ', "-"))
+/// The identifier that a user asks for. Its case does not matter, and a hyphen equals a space.
+pub struct Query(String);
+
+impl Query {
+    /// An invariant is also found by its code, its counter and its variant of [`Check`].
+    pub fn new(name: &str) -> Query {
+        let is_variant = name.starts_with(char::is_uppercase);
+        let check = Check::ALL.iter().find(|check| is_variant && check.name() == name);
+        let name = check.map_or(name, |check| check.code());
+        let id = InvariantName::of_counter(name).map_or(InvariantName::id_of(name), |of| of.id);
+        Query(id.replace(' ', "-"))
+    }
+
+    pub fn matches(&self, id: &str) -> bool {
+        self.0.eq_ignore_ascii_case(&id.replace(' ', "-"))
+    }
 }
 
 pub fn sections() -> Vec<Section> {

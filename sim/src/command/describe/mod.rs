@@ -16,7 +16,7 @@ use clap::Args;
 use seedlog::config::closest_name;
 use serde_json::{Value, json};
 
-use self::entry::{Entry, Kind, Section, is_name_of, plain, sections};
+use self::entry::{Entry, Kind, Query, Section, plain, sections};
 use super::print;
 use super::test_help::{WIDTH, wrap};
 
@@ -56,7 +56,8 @@ pub fn command(args: &DescribeArgs) -> Result<u8, DescribeError> {
 
 /// Returns whether `sim describe` knows an identifier.
 pub fn is_known(id: &str) -> bool {
-    ids(&sections()).any(|known| is_name_of(id, known))
+    let query = Query::new(id);
+    ids(&sections()).any(|known| query.matches(known))
 }
 
 fn ids(sections: &[Section]) -> impl Iterator<Item = &'static str> {
@@ -74,9 +75,12 @@ fn text(args: &DescribeArgs) -> Result<String, DescribeError> {
     let mut sections = sections();
     sections.retain(|section| args.kind.is_none_or(|kind| kind == section.kind));
     if let Some(id) = &args.id {
-        check(id, &sections)?;
+        let query = Query::new(id);
+        if !ids(&sections).any(|known| query.matches(known)) {
+            return Err(not_found(id, &sections));
+        }
         for section in &mut sections {
-            section.entries.retain(|entry| is_name_of(id, entry.id));
+            section.entries.retain(|entry| query.matches(entry.id));
         }
     }
     Ok(if args.json {
@@ -88,13 +92,12 @@ fn text(args: &DescribeArgs) -> Result<String, DescribeError> {
     })
 }
 
-fn check(id: &str, sections: &[Section]) -> Result<(), DescribeError> {
-    let mut known = Vec::from_iter(ids(sections));
-    if known.iter().any(|known| is_name_of(id, known)) {
-        return Ok(());
-    } else if is_known(id) {
-        return Err(DescribeError::OtherKind(id.into()));
+/// Returns the error for an identifier that is in none of `sections`.
+fn not_found(id: &str, sections: &[Section]) -> DescribeError {
+    if is_known(id) {
+        return DescribeError::OtherKind(id.into());
     }
+    let mut known = Vec::from_iter(ids(sections));
     known.sort_unstable();
     known.dedup();
     let mut similar = Vec::from_iter(known.iter().copied().filter(|known| known.contains(id)));
@@ -102,9 +105,9 @@ fn check(id: &str, sections: &[Section]) -> Result<(), DescribeError> {
         similar = Vec::from_iter(closest_name(id, &known));
     }
     if similar.is_empty() {
-        return Err(DescribeError::Unknown(id.into()));
+        return DescribeError::Unknown(id.into());
     }
-    Err(DescribeError::Misspelled { id: id.into(), similar })
+    DescribeError::Misspelled { id: id.into(), similar }
 }
 
 fn map_entries<T>(sections: &[Section], map: fn(&Section, &Entry) -> T) -> Vec<T> {

@@ -79,7 +79,8 @@ fn each_row_of_the_glossary_is_a_term() {
 
 #[test]
 fn an_invariant_has_its_name_its_code_and_its_counter() {
-    for name in ["acknowledged-durable", "R11", "check.R11", "check.acknowledged-durable"] {
+    let names = ["acknowledged-durable", "R11", "AckedDurable"];
+    for name in names.into_iter().chain(["check.R11", "check.acknowledged-durable"]) {
         let text = describe(name).unwrap();
         assert!(text.starts_with("acknowledged-durable (invariant of the simulator)\n"), "{text}");
     }

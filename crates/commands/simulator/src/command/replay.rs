@@ -94,8 +94,7 @@ fn note(replayed: &Replayed, recording: &Recording, other_delays: bool) -> Strin
     let outcome = |verdict: &str, broken: &[String]| match broken {
         [] => verdict.to_string(),
         codes => {
-            let name = |code| InvariantName::find(code).map_or(code, |invariant| invariant.id);
-            let names = Vec::from_iter(codes.iter().map(|code| name(code.as_str())));
+            let names = Vec::from_iter(codes.iter().map(|code| InvariantName::id_of(code)));
             format!("{verdict} ({})", names.join(", "))
         }
     };

@@ -53,6 +53,12 @@ impl InvariantName {
         InvariantName::all().find(|invariant| invariant.id == name || invariant.code == name)
     }
 
+    /// Returns the identifier for a code, or the code itself if no invariant has it.
+    #[must_use]
+    pub fn id_of(code: &str) -> &str {
+        InvariantName::find(code).map_or(code, |invariant| invariant.id)
+    }
+
     /// Returns the invariant whose checks a counter such as `check.isr-complete` counts.
     #[must_use]
     pub fn of_counter(counter: &str) -> Option<InvariantName> {

@@ -64,7 +64,7 @@ pub(super) fn expected_violations(root: &mut Table<'_>) -> Result<Vec<Arc<str>>,
     for (location, name) in root.strings("violates")? {
         let Some(invariant) = InvariantName::find(&name) else {
             let message = format!("unknown invariant {name:?}");
-            let fix = "use a name such as isr-complete; `sim script` lists them";
+            let fix = "use a name such as isr-complete; `sim describe --kind invariant` lists them";
             return Err(root.error("violates", location, message, fix));
         };
         codes.push(Arc::from(invariant.code));

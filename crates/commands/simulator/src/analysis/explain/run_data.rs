@@ -108,7 +108,7 @@ impl RunData {
         let mut shown = RunData {
             verdict: verdict.name(),
             broken: finding.cloned().map(|Finding { code, name, claim, detail, .. }| {
-                let id = InvariantName::find(&code).map_or(code.clone(), |found| found.id.into());
+                let id = InvariantName::id_of(&code).into();
                 ShownViolation { id, code, name, claim, detail }
             }),
             total: diagram.rows.len(),
