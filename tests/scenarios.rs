@@ -435,6 +435,20 @@ fn a_client_returns_to_its_bootstrap_servers_if_no_known_broker_is_reachable() {
     assert_eq!(report.verdict, Verdict::Held, "{:?}", report.findings.first());
 }
 
+/// The only in-sync replica of a coordinator's partition loses its disk, so no broker may lead it.
+#[test]
+fn an_operator_elects_a_leader_for_an_internal_topic_that_has_no_candidate() {
+    for (file, seed) in [
+        ("scenarios/swarm_recovery.toml", 247_298_772_696_751),
+        ("tests/directed/wiped_transaction_coordinator.toml", 1),
+    ] {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
+        let scenario = Scenario::load(&path, &[]).unwrap_or_else(|error| panic!("{error}"));
+        let report = execute(&Arc::new(scenario), seed);
+        assert_eq!(report.verdict, Verdict::Held, "{file}: {:?}", report.findings.first());
+    }
+}
+
 /// The leader stays paused. It accepts connections, and is the only broker that the producer uses.
 #[test]
 fn a_client_gets_metadata_elsewhere_if_its_broker_hangs() {

@@ -3,7 +3,8 @@
 
 use seedlog::event::AstrayNote;
 use seedlog::ids::{CallId, NodeId};
-use seedlog::time::{Duration, Instant};
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::time::{Duration, Instant, nanos};
 use seedlog_sim_check::{Check, Checkers};
 use seedlog_sim_cluster::cluster::{Setup, Timer};
 use seedlog_sim_cluster::scenario::InvariantName;
@@ -98,6 +99,7 @@ impl Run {
         let now = self.world.now();
         self.watch.tidy(now);
         self.admit_brokers();
+        self.repair_internal_topics();
         match self.phase.clone() {
             Phase::Boot { until, topics } => self.tick_boot(until, topics),
             Phase::Safety { .. } if self.watch.is_served() => {}
@@ -251,7 +253,7 @@ impl Run {
             // Producers may be blocked on a leaderless partition, so elect a leader even if no
             // producer is free.
             let has_probed = self.send_probes();
-            let has_elected = self.elect_unclean(until);
+            let has_elected = self.repair_declared_topics(until);
             if has_probed || has_elected {
                 probes.next = now + PROBE;
             }
@@ -263,7 +265,7 @@ impl Run {
     /// when the core was chosen may have removed the other replicas from the ISR. This applies only
     /// in the second half of the liveness phase, which ends at `until`.
     fn widen_core(&mut self, until: Instant) {
-        if until.since(self.world.now()) >= self.scenario.phases.liveness / 2 {
+        if !self.is_in_second_half(until) {
             return;
         }
         if let Some(process) = self.survivors().missed_by_core() {
@@ -340,16 +342,42 @@ impl Run {
         true
     }
 
-    /// Triggers an unclean election, as an operator would, for each partition without a leader, ISR
-    /// or ELR. A change of `min.insync.replicas` clears the ELR (KIP-966). Returns false if there
-    /// is no such partition.
-    fn elect_unclean(&mut self, until: Instant) -> bool {
+    /// Returns whether less than half of the liveness phase remains before `until`.
+    fn is_in_second_half(&self, until: Instant) -> bool {
+        until.since(self.world.now()) < self.scenario.phases.liveness / 2
+    }
+
+    /// Elects the missing leaders of the scenario's topics. Returns whether any was missing.
+    fn repair_declared_topics(&mut self, until: Instant) -> bool {
         // After a log was damaged, the controller gets half of the phase to elect the longest log.
         let faults = self.world.delivered_faults();
         let is_damaged = faults.get(Fault::CutLog) + faults.get(Fault::LostLog) > 0;
-        if is_damaged && until.since(self.world.now()) >= self.scenario.phases.liveness / 2 {
+        if is_damaged && !self.is_in_second_half(until) {
             return false;
         }
+        self.elect_unclean(self.view().partitions_with_grown())
+    }
+
+    /// Elects the missing leaders of the coordinators' topics. A run may not need them, so this
+    /// applies only in the second half of a phase, once in each [`PROBE`] interval.
+    fn repair_internal_topics(&mut self) {
+        let (Phase::Liveness { until, .. } | Phase::Calm { until } | Phase::Drain { until }) =
+            self.phase
+        else {
+            return;
+        };
+        let is_due = self.world.now().as_nanos() % nanos(PROBE) < nanos(TICK);
+        if is_due && self.is_in_second_half(until) {
+            let topics = [CoordinatorKind::Group, CoordinatorKind::Transaction];
+            let parts = topics.map(|kind| self.view().partitions_of(&kind.topic().into()));
+            self.elect_unclean(parts.concat());
+        }
+    }
+
+    /// Triggers an unclean election, as an operator would, for each of these partitions that has no
+    /// leader, ISR or ELR. That follows if the last leader loses its disk, or if a change of
+    /// `min.insync.replicas` clears the ELR (KIP-966). Returns false if there is no such partition.
+    fn elect_unclean(&mut self, parts: Vec<Part>) -> bool {
         let view = self.view();
         let is_abandoned = |part: &Part| {
             view.partition(part).is_some_and(|state| {
@@ -357,8 +385,7 @@ impl Run {
                 state.leader == NodeId::NONE && known.iter().all(|nodes| nodes.is_empty())
             })
         };
-        let mut abandoned = view.partitions_with_grown();
-        abandoned.retain(is_abandoned);
+        let abandoned = Vec::from_iter(parts.into_iter().filter(is_abandoned));
         // This election is a repair, so it must not be suppressed like a fault.
         let spare = std::mem::take(&mut self.action_filter.spare);
         for part in &abandoned {
