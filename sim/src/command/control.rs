@@ -19,7 +19,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Args, Debug)]
 pub struct DoArgs {
-    /// An action, a named fault, a rule, `wait CONDITION`, `state` or `report`. Quote each command.
+    /// An action, a named fault, a fault rule, `wait CONDITION`, `state` or `report`. Quote each
+    /// command.
     /// They run in order, until one fails.
     #[arg(value_name = "COMMAND", required_unless_present = "list")]
     pub commands: Vec<String>,

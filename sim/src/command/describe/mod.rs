@@ -147,7 +147,7 @@ fn explain(section: &Section, entry: &Entry) -> String {
     for excerpt in entry.excerpts {
         let _ = write!(text, "\n\n{excerpt}");
     }
-    format!("{text}\n\nReference: {}\n", section.page())
+    format!("{text}\n\nReference: {}, in the seedlog repository\n", section.page())
 }
 
 /// Lists each identifier on one line, so that `grep` finds it with its summary.

@@ -110,9 +110,9 @@ pub enum Command<A: Arguments> {
     Serve(A::Serve),
     /// Inject a fault into `sim serve`, wait for a condition, or print its report.
     ///
-    /// `sim do --list` shows the named faults and the rules, and `sim script` the actions and
-    /// conditions. Exits with 2 if a command fails, with 3 if a wait times out, and otherwise with
-    /// the code of the verdict after `report`.
+    /// `sim do --list` shows the named faults and the fault rules, and `sim script` the actions
+    /// and conditions. Exits with 2 if a command fails, with 3 if a wait times out, and otherwise
+    /// with the code of the verdict after `report`.
     #[command(after_help = "Examples:\n  sim do 'crash leader(orders-0)'\n  \
                             sim do 'lost-produce-response topic=orders nth=3'\n  \
                             sim do 'on OffsetCommit group=billing error NOT_COORDINATOR'\n  \
