@@ -241,6 +241,19 @@ fn an_undecided_run_names_its_invariant_and_its_next_commands_work() {
 }
 
 #[test]
+fn explain_and_sweep_give_the_next_step_for_an_undecided_run() {
+    let run = "scenarios/broker_failover.toml --set producer.acks=1";
+    let (code, text) = sim(&format!("explain {run} --seed 3"), &[], &[]);
+    let next = format!("sim run {run} --seed 3 --set 'require=[]'");
+    assert!(code == 3 && text.contains(&next), "{text}");
+    let sweep = format!("sweep {run} --seeds 3..4");
+    let (code, text) = sim(&sweep, &[], &[]);
+    assert!(code == 3 && has_row(&text, "help"), "{text}");
+    let (code, text) = sim(&sweep, &["--undecided", "100"], &[]);
+    assert!(code == 0 && !has_row(&text, "help"), "{text}");
+}
+
+#[test]
 fn an_allowed_loss_stays_near_the_verdict() {
     let run = "run scenarios/incidents/new_partitions.toml --set claims.skipped=9999";
     let (code, text) = sim(run, &[], &[]);

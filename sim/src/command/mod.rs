@@ -229,6 +229,7 @@ mod tests {
         let cut = file("cut.toml", b"digest = '0'\n");
         let log = file("billing.log", b"an error\n");
         let trials = file("test.trials", b"seedlog trials 1\n");
+        let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
         let table = [
             (
                 format!("replay {good}"),
@@ -238,6 +239,14 @@ mod tests {
                 ),
             ),
             (format!("replay {test}"), format!("{test} is a test file; run `sim test {test}`")),
+            (format!("run {test}"), format!("{test} is a test file; run `sim test {test}`")),
+            (
+                format!("replay {released}"),
+                format!(
+                    "{released} is a directory; replay one of its recordings, as in `sim replay \
+                     {released}/inbox-1.trials`"
+                ),
+            ),
             (
                 format!("replay {replay} --html page.html"),
                 format!(

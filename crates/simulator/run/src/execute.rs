@@ -238,7 +238,7 @@ pub fn trace(mut run: Run, to: u64, mut write: impl FnMut(&str)) -> Report {
     });
     drain(&mut run, &mut write);
     for finding in &report.findings {
-        write(&format!("{} {}: {}\n", finding.code, finding.name, finding.detail));
+        write(&format!("{}: {}\n", crate::print::check_label(&finding.code), finding.detail));
     }
     report
 }

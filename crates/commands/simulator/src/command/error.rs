@@ -106,6 +106,11 @@ pub enum RecordingError {
     TestFile { file: String },
     #[error("{file}: is not a recording; pass a file that was written with --record")]
     NotARecording { file: String },
+    #[error(
+        "{directory} is a directory; replay one of its recordings, as in `sim replay {}`",
+        shell_word(first)
+    )]
+    Directory { directory: String, first: String },
     #[error("{word} is a recording; run `sim replay {word}`", word = shell_word(file))]
     NotATest { file: String },
     #[error(
@@ -132,6 +137,18 @@ pub enum RecordingError {
     TraceOfSimulation { file: String },
     #[error("--delays: {file} is a recording of a real node, whose timing cannot be changed")]
     DelaysOfNode { file: String },
+}
+
+impl RecordingError {
+    /// Returns the error that names the right command, if a text is a file of `sim test`.
+    pub fn of_test_file(file: &str, text: &str) -> Option<RecordingError> {
+        let table = text.parse::<toml::Table>().ok()?;
+        let file = file.to_owned();
+        Some(match table.get("test")?.as_table()?.contains_key("fault") {
+            true => RecordingError::ReplayFile { file },
+            false => RecordingError::TestFile { file },
+        })
+    }
 }
 
 /// The environment does not name a shard.

@@ -49,12 +49,9 @@ pub fn load_all(
     paths: &[impl AsRef<Path>],
     set: &[String],
 ) -> Result<Vec<ExtendedScenario>, CommandError> {
-    let load = |path: &Path| match ExtendedScenario::load(path, set) {
-        Ok(scenario) => Ok(scenario),
-        Err(_) if path.is_file() && read_file(path, "").is_ok_and(|it| Recording::is_one(&it)) => {
-            Err(RecordingError::NotAScenario { file: path.display().to_string() }.into())
-        }
-        Err(error) => Err(CommandError::Scenario(error)),
+    let load = |path: &Path| {
+        let scenario = ExtendedScenario::load(path, set);
+        scenario.map_err(|error| other_kind(path).map_or(error.into(), CommandError::Recording))
     };
     let scenarios = paths.iter().map(|path| load(path.as_ref())).collect::<Result<Vec<_>, _>>()?;
     let mut printed = BTreeSet::new();
@@ -69,6 +66,16 @@ pub fn load_all(
         eprintln!("sim: accepted, with no effect on delivery: {}", irrelevant.join(", "));
     }
     Ok(scenarios)
+}
+
+/// Returns the error for a file that belongs to another command.
+fn other_kind(path: &Path) -> Option<RecordingError> {
+    let text = path.is_file().then(|| read_file(path, ""))?.ok()?;
+    let file = path.display().to_string();
+    if Recording::is_one(&text) {
+        return Some(RecordingError::NotAScenario { file });
+    }
+    RecordingError::of_test_file(&file, &text)
 }
 
 /// Creates an output file. Call it before the run, so that an invalid path fails early.

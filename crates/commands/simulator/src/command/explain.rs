@@ -4,6 +4,7 @@ use seedlog_recording::Origin;
 
 use super::cli::{ExplainArgs, Seeds};
 use super::error::{CommandError, RecordingError};
+use super::held;
 use super::output::{CommandReport, Output};
 use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
 use super::shrink::{self, word};
@@ -37,8 +38,8 @@ pub fn command(args: &ExplainArgs) -> Result<u8, CommandError> {
     )?;
     let command = |path| format!("{} --html {}", command_of(args), word(path));
     let page = output.html.map(|path| page(&explained, &command(path)));
-    let report =
-        CommandReport::new(explained.report.verdict, explained.print(), serde_json::Value::Null);
+    let text = explained.print() + &held::next_steps(&explained.report, &whole.scenario()?);
+    let report = CommandReport::new(explained.report.verdict, text, serde_json::Value::Null);
     let exit_code = output.write(CommandReport { page, ..report })?;
     Ok(if is_interrupted() { INTERRUPTED } else { exit_code })
 }

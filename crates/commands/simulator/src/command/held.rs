@@ -41,7 +41,7 @@ pub fn verbose_report(report: &Report, scenario: &Scenario, timeline: &[String])
 }
 
 /// Suggests commands if a run is undecided.
-fn next_steps(report: &Report, scenario: &Scenario) -> String {
+pub fn next_steps(report: &Report, scenario: &Scenario) -> String {
     if report.verdict != Verdict::Undecided {
         return String::new();
     }

@@ -1,6 +1,8 @@
 //! `sim replay`: replays a recorded run.
 
-use seedlog_recording::is_recording;
+use std::path::{Path, PathBuf};
+
+use seedlog_recording::{Origin, is_recording};
 pub use seedlog_sim_run::replay::{Replayed, replay};
 
 use super::cli::ReplayArgs;
@@ -13,10 +15,14 @@ use crate::scenario::text::read_file;
 /// Replays a run, and reports where it diverges from the recording.
 pub fn command(args: &ReplayArgs) -> Result<u8, CommandError> {
     let file = args.recording.display().to_string();
+    if let Some(first) = first_recording(&args.recording) {
+        let first = first.display().to_string();
+        return Err(RecordingError::Directory { directory: file, first }.into());
+    }
     let text = if is_recording(&args.recording) {
         None
     } else {
-        Some(read_file(&args.recording, "pass a file written by `sim run --record`")?)
+        Some(read_file(&args.recording, "pass a file that was written with --record")?)
     };
     text.iter().try_for_each(|text| reject_other_file(&file, text))?;
     if args.html.is_some() {
@@ -77,16 +83,21 @@ fn reject_other_file(file: &str, text: &str) -> Result<(), RecordingError> {
     if Recording::is_one(text) {
         return Ok(());
     }
-    let file = file.to_owned();
-    let Ok(table) = text.parse::<toml::Table>() else {
-        return Err(RecordingError::NotARecording { file });
-    };
-    match table.get("test").and_then(toml::Value::as_table) {
-        Some(test) if test.contains_key("fault") => Err(RecordingError::ReplayFile { file }),
-        Some(_) => Err(RecordingError::TestFile { file }),
-        None if table.contains_key("digest") => Ok(()),
-        None => Err(RecordingError::Scenario { file }),
+    if let Some(error) = RecordingError::of_test_file(file, text) {
+        return Err(error);
     }
+    let file = file.to_owned();
+    match text.parse::<toml::Table>() {
+        Ok(table) if table.contains_key("digest") => Ok(()),
+        Ok(_) => Err(RecordingError::Scenario { file }),
+        Err(_) => Err(RecordingError::NotARecording { file }),
+    }
+}
+
+/// Returns the first recording in a directory, such as that of `seedlog up --record`.
+fn first_recording(directory: &Path) -> Option<PathBuf> {
+    let paths = directory.read_dir().ok()?.flatten().map(|entry| entry.path());
+    paths.filter(|path| path.is_file() && (is_recording(path) || Origin::of(path).is_some())).min()
 }
 
 /// Returns the line that states whether the replay matched the recording.

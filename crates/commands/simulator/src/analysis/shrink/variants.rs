@@ -11,7 +11,7 @@ use super::failure::Failure;
 use crate::analysis::execute;
 use crate::check::rule;
 use crate::run::{Finding, Phase, Recording, Run, Verdict};
-use crate::scenario::ExtendedScenario;
+use crate::scenario::{ExtendedScenario, InvariantName};
 use crate::world::Seed;
 
 const TYPICAL_PROCESSES: u64 = 9;
@@ -85,7 +85,7 @@ impl<'a> Goal<'a> {
         // `violates` cannot name a panic.
         let violates = match Finding::PANICS.contains(&&*finding.name) {
             true => String::new(),
-            false => format!("violates = [{}]\n", quoted(&finding.code)),
+            false => format!("violates = [{}]\n", quoted(InvariantName::id_of(&finding.code))),
         };
         let comments = format!("# {claim}\n# {note}\n# Shrunk from: {origin}");
         format!("{comments}\nseed = {seed}\n{defects}{violates}{}", draft.print())

@@ -148,7 +148,14 @@ fn unguaranteed(runs: &[Outcome]) -> String {
 
 /// Builds a report with a suite per scenario and a test case per seed. `gap` is the reason why runs
 /// are missing, and becomes an undecided test case.
-pub fn report(outcomes: &[Outcome], gap: Option<&str>, text: String) -> CommandReport {
+pub fn report(outcomes: &[Outcome], gap: Option<&str>, mut text: String) -> CommandReport {
+    if outcomes.iter().any(|outcome| outcome.counts_as() == Verdict::Undecided) {
+        text += &print::row(
+            "help",
+            "the command of an undecided run prints its next step; if only a few seeds are \
+             undecided, `--undecided 5` allows 5% of them",
+        );
+    }
     let case = |outcome: &Outcome| Case {
         name: format!("seed {}", outcome.seed),
         verdict: outcome.counts_as(),
