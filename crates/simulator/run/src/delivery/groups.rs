@@ -360,7 +360,11 @@ impl DeliveryReport {
             Some(outage) => coordinator_outage(end, &outage.describe()).advise(IDEMPOTENT),
             // No session can time out this early.
             None if change.at < Instant::ZERO + session => {
-                Reason::from(Cause::GroupRecreated).advise(IDEMPOTENT)
+                let reason = match lost_offsets(end, name) {
+                    Some(_) => Reason::from(Cause::GroupRecreated),
+                    None => Reason::new(Cause::Unknown, "the cause is unknown"),
+                };
+                reason.advise(IDEMPOTENT)
             }
             None => Reason::new(Cause::SessionTimeout, silent + &former().unwrap_or_default())
                 .fix(end.longer_session(name, session))
