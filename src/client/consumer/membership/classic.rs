@@ -35,6 +35,10 @@ pub(super) struct Classic {
     holds_since: i32,
     /// The last of the consecutive generations in which the member claimed these partitions.
     claimed_until: i32,
+    /// When the last JoinGroup request was sent.
+    join_sent_at: Instant,
+    /// When the member asked to join the generation `holds_since`. Later rebalances began after it.
+    holds_after: Instant,
     /// For the sticky assignor: the last assignment and its generation.
     memory: Option<(Vec<Partition>, i32)>,
     /// For the group leader: the partition count of each topic at the time of the assignment.
@@ -82,6 +86,8 @@ impl Classic {
             rejoin: false,
             holds_since: -1,
             claimed_until: -1,
+            join_sent_at: Instant::ZERO,
+            holds_after: Instant::ZERO,
             memory: None,
             led_by: None,
             extra_topics: Vec::new(),
@@ -123,6 +129,10 @@ impl Classic {
         {
             let target = target.clone();
             self.memory = Some((target.iter().cloned().collect(), self.generation));
+            // A replaced coordinator can repeat a generation, but cannot store a new one.
+            if self.holds_since != self.generation {
+                self.holds_after = self.join_sent_at;
+            }
             self.holds_since = self.generation;
             ownership.grant(target, ctx.metadata_of(&self.member, self.generation));
             self.state = State::Stable;
@@ -241,6 +251,7 @@ impl Classic {
 
     fn join_request(&mut self, ctx: &Context<'_>, ownership: &Ownership) -> Outgoing {
         self.rejoin = false;
+        self.join_sent_at = ctx.now;
         self.round += 1;
         self.heartbeat.in_flight = false;
         let config = &ctx.setup.config;
@@ -376,9 +387,14 @@ impl Classic {
     /// (KIP-429), it would continue from its old positions and commit them in the new generation. A
     /// KIP-848 group, which has no leader, is exempt: its epochs can skip, and it never moves a
     /// partition that the member has not released.
+    ///
+    /// A number is also skipped if a response was lost or the coordinator changed. A rebalance ends
+    /// without the member only after the rebalance timeout, so an earlier gap is harmless. Half of
+    /// that time allows for clocks that run at different rates.
     fn has_missed_round(&self, ctx: &Context<'_>, response: &JoinGroupResponse) -> bool {
         let skipped_generation = response.generation > self.claimed_until.saturating_add(1);
-        skipped_generation && ctx.group.instance.is_some() && !response.leader.is_empty()
+        let is_late = ctx.now.since(self.holds_after) >= ctx.setup.config.rebalance_timeout() / 2;
+        skipped_generation && is_late && ctx.group.instance.is_some() && !response.leader.is_empty()
     }
 
     fn on_sync_response(&mut self, ownership: &mut Ownership, response: &SyncGroupResponse) {

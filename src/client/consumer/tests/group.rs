@@ -298,17 +298,30 @@ fn owned_partitions_carry_the_generation_of_their_assignment() {
     assert_eq!(subscription(&script.take_matching(is_join)).generation, 1);
 }
 
-#[test]
-fn static_member_that_missed_a_generation_loses_its_partitions() {
+/// Returns a static member that owns a partition in generation 1, and joins generation 3 after 3 s.
+fn static_member_after_a_skipped_generation(rebalance_timeout: Duration) -> Script<Consumer> {
     let name = "cooperative-sticky";
-    let strategy = AssignmentStrategy::CooperativeSticky;
-    let config = ConsumerConfig { partition_assignment_strategy: strategy, ..settings() };
+    let partition_assignment_strategy = AssignmentStrategy::CooperativeSticky;
+    let config = ConsumerConfig { partition_assignment_strategy, rebalance_timeout, ..settings() };
     let mut script = member_with(config, Some("s"), Defects::NONE);
     round(&mut script, 1, name, &[0]);
     script.respond_to(is_offset_fetch, stored(ErrorCode::None, &[(0, 5)]));
     notice(&mut script);
     respond_to_heartbeat(&mut script, ErrorCode::RebalanceInProgress);
     script.respond_to(is_join, joined(ErrorCode::None, 3, name));
+    script
+}
+
+#[test]
+fn static_member_keeps_its_partitions_if_no_rebalance_can_have_timed_out() {
+    let mut script = static_member_after_a_skipped_generation(secs(60));
+    assert!(script.is_pending(is_sync));
+    assert_eq!(notice(&mut script), None);
+}
+
+#[test]
+fn static_member_that_missed_a_generation_loses_its_partitions() {
+    let mut script = static_member_after_a_skipped_generation(secs(2));
     assert!(!script.is_pending(is_sync), "the partition may have moved in generation 2");
     assert_eq!(notice(&mut script), Some(Rebalance::Lost(orders(&[0]))));
     assert!(subscription(&script.take_matching(is_join)).owned.is_empty());
