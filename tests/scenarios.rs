@@ -425,28 +425,35 @@ fn regression_seeds_of_conformance_checks_hold() {
     }
 }
 
+fn assert_holds(file: &str, overrides: &[&str], seed: u64) {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
+    let overrides: Vec<String> = overrides.iter().map(ToString::to_string).collect();
+    let scenario = Scenario::load(&path, &overrides).unwrap_or_else(|error| panic!("{error}"));
+    let report = execute(&Arc::new(scenario), seed);
+    assert_eq!(report.verdict, Verdict::Held, "{file} {seed}: {:?}", report.findings.first());
+}
+
 /// The consumer's metadata lacks the only reachable broker, and connections to the others time out.
 #[test]
 fn a_client_returns_to_its_bootstrap_servers_if_no_known_broker_is_reachable() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/swarm_recovery.toml");
-    let scenario = Scenario::load(&path, &["aim=true".to_owned()]);
-    let scenario = Arc::new(scenario.unwrap_or_else(|error| panic!("{error}")));
-    let report = execute(&scenario, 175_642_616_889_916);
-    assert_eq!(report.verdict, Verdict::Held, "{:?}", report.findings.first());
+    assert_holds("scenarios/swarm_recovery.toml", &["aim=true"], 175_642_616_889_916);
 }
 
 /// The only in-sync replica of a coordinator's partition loses its disk, so no broker may lead it.
 #[test]
 fn an_operator_elects_a_leader_for_an_internal_topic_that_has_no_candidate() {
-    for (file, seed) in [
-        ("scenarios/swarm_recovery.toml", 247_298_772_696_751),
-        ("tests/directed/wiped_transaction_coordinator.toml", 1),
-    ] {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
-        let scenario = Scenario::load(&path, &[]).unwrap_or_else(|error| panic!("{error}"));
-        let report = execute(&Arc::new(scenario), seed);
-        assert_eq!(report.verdict, Verdict::Held, "{file}: {:?}", report.findings.first());
-    }
+    assert_holds("scenarios/swarm_recovery.toml", &[], 247_298_772_696_751);
+    assert_holds("tests/directed/wiped_transaction_coordinator.toml", &[], 1);
+}
+
+#[test]
+fn a_static_member_that_is_shut_down_three_times_in_a_row_violates_no_claim() {
+    assert_holds("scenarios/swarm_clean_rebalances.toml", &["aim=true"], 87_313_490_114_445);
+}
+
+#[test]
+fn a_static_member_repeats_no_record_if_a_new_coordinator_skips_a_generation() {
+    assert_holds("scenarios/swarm_maintenance.toml", &["aim=true"], 87_313_490_114_536);
 }
 
 /// The leader stays paused. It accepts connections, and is the only broker that the producer uses.
