@@ -456,6 +456,17 @@ fn a_static_member_repeats_no_record_if_a_new_coordinator_skips_a_generation() {
     assert_holds("scenarios/swarm_maintenance.toml", &["aim=true"], 87_313_490_114_536);
 }
 
+#[test]
+fn the_reference_model_lets_a_static_member_keep_its_partitions_after_an_early_gap() {
+    let overrides = [
+        "conformance=true",
+        "group.static=true",
+        "consumer.partition.assignment.strategy=cooperative-sticky",
+        "consumer.group.protocol=classic",
+    ];
+    assert_holds("scenarios/swarm_groups.toml", &overrides, 7003);
+}
+
 /// The leader stays paused. It accepts connections, and is the only broker that the producer uses.
 #[test]
 fn a_client_gets_metadata_elsewhere_if_its_broker_hangs() {

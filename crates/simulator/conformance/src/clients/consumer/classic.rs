@@ -32,6 +32,10 @@ pub struct Round {
     /// The last generation in which the coordinator has certainly received the member's claim to
     /// them.
     claimed_until: Option<i32>,
+    /// When the last JoinGroup request was sent.
+    join_sent_at: Instant,
+    /// When the member asked to join the generation `holds_since`.
+    holds_after: Instant,
     /// The last assignment and its generation.
     memory: Option<(Partitions, i32)>,
     /// For the group leader: the topics of all members, and their partition counts at assignment
@@ -65,6 +69,9 @@ impl Member {
         if let (MemberStage::Reconciling(target), true) = (&self.stage, self.ownership.is_settled())
         {
             self.round.memory = Some((target.clone(), self.generation));
+            if self.round.holds_since != Some(self.generation) {
+                self.round.holds_after = self.round.join_sent_at;
+            }
             self.round.holds_since = Some(self.generation);
             self.set_owned(target.clone());
             self.stage = MemberStage::Stable;
@@ -138,6 +145,7 @@ impl Member {
                 self.stage = MemberStage::Joining(flight.correlation);
                 self.heartbeat_in_flight = None;
                 self.round.must_rejoin = false;
+                self.round.join_sent_at = ctx.now;
                 let protocols = [(self.assignor().into(), self.subscription().write(3))];
                 may_join
                     && (&it.group, &it.member, &it.instance) == names
@@ -234,9 +242,11 @@ impl Member {
         }
         self.id = Arc::clone(&response.member);
         // KIP-345: the leader may have reassigned the partitions in a rebalance that this member
-        // missed.
-        let missed_rebalance =
+        // missed. Such a rebalance ends only after the rebalance timeout.
+        let skipped_generation =
             response.generation > self.round.claimed_until.unwrap_or(-1).saturating_add(1);
+        let is_late = ctx.now.since(self.round.holds_after) >= self.config.rebalance_timeout() / 2;
+        let missed_rebalance = skipped_generation && is_late;
         let claims = self.named().instance.is_some() && !self.ownership.owned.is_empty();
         if missed_rebalance && claims && !response.leader.is_empty() {
             return self.loses_membership(ErrorCode::IllegalGeneration);
