@@ -66,6 +66,14 @@ fn the_test_falls_back_to_the_real_clock_unless_the_simulated_one_was_requested(
 
 #[test]
 #[ignore = "slow"]
+fn a_single_different_run_with_the_real_clock_neither_ends_the_test_nor_is_forgotten() {
+    let output = replay("differs-once", FAILED_SEND, &[], 3);
+    assert!(output.contains("without faults: "), "{output}");
+    assert!(output.contains("failed-once-without-faults"), "{output}");
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_loop_that_polls_without_a_timeout_keeps_the_simulated_clock() {
     replay("polls", FAILED_SEND, &["--clock", "simulated"], 0);
 }

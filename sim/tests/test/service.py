@@ -73,6 +73,9 @@ def has_simulated_clock():
 
 
 copies = 2 if mode == "sends-twice" or (mode == "differs" and has_simulated_clock()) else 1
+if mode == "differs-once" and not has_simulated_clock() and not os.path.exists("has-differed"):
+    os.mkdir("has-differed")
+    copies = 2
 if "PORT" in os.environ:
     health = HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Health)
     threading.Thread(target=health.serve_forever, daemon=True).start()

@@ -31,6 +31,8 @@ use crate::undecided::ReasonId;
 const MAX_LAG: Duration = Duration::from_secs(20);
 const CANNOT_FLUSH: &str = "the application keeps its last outputs in a buffer, and treats an \
     input differently when it is repeated with a new token, so those outputs cannot be judged";
+const DIFFERED_ONCE: &str = "one of two runs with the real clock and without faults had another \
+    result than all other runs; look for a race";
 
 /// Returns a port on which every run has listened, so that a second instance may not get it.
 fn fixed_port(test: &Test, runs: &[Finished]) -> Option<u16> {
@@ -281,17 +283,23 @@ impl Search<'_> {
     }
 
     /// Fails if two runs with the real clock agree, and the one with the simulated clock does not.
-    fn compare_clocks(&self, runs: &[Finished]) -> Result<(), SearchError> {
-        if let [real, simulated] = runs
+    /// If the real clock has given another result only once, the search continues without that run.
+    fn compare_clocks(&self, runs: &mut Vec<Finished>) -> Result<(), SearchError> {
+        if let [real, simulated] = &runs[..]
             && real.history.clock != simulated.history.clock
             && real.end == End::Settled
             && !runs.iter().any(lacks_server)
             && self.has_time()
             && self.differ(real, simulated)
             && let Some(control) = self.run_plain(ClockKind::Real)?
-            && !self.differ(real, &control)
         {
-            return Err(Fallback::Differs.into());
+            if !self.differ(real, &control) {
+                return Err(Fallback::Differs.into());
+            }
+            if simulated.end == End::Settled && !self.differ(&control, simulated) {
+                self.note_failure(ReasonId::FailedOnceWithoutFaults.with(DIFFERED_ONCE));
+                *runs = self.run_with_clock(self.context.clock, 2)?;
+            }
         }
         Ok(())
     }
@@ -401,7 +409,7 @@ impl Search<'_> {
                 runs = self.run_twice()?;
             }
         }
-        self.compare_clocks(&runs)?;
+        self.compare_clocks(&mut runs)?;
         if self.finds_violation()? {
             return Ok(None);
         }
