@@ -44,7 +44,9 @@ impl Diagnosis {
 
     /// Returns the cause that a single trial shows, to which `--skip` and accepted findings apply.
     pub fn cause_in_trial(&self) -> Cause {
-        if Cause::OF_CONTAINERS.contains(&self.cause) {
+        let is_withdrawn =
+            self.cause == Cause::Unknown && self.general_cause == Some(Cause::HighestOffset);
+        if is_withdrawn || Cause::OF_CONTAINERS.contains(&self.cause) {
             return self.general_cause.unwrap_or(Cause::Unknown);
         }
         self.cause

@@ -7,7 +7,9 @@ use crate::coverage::{Example, Status};
 use crate::diagnosis::Cause;
 use crate::fault_free;
 use crate::report::Outcome;
-use crate::search::{Accounting, Finding, Reruns, Results, Skipped, Suspect, Undecided};
+use crate::search::{
+    Accounting, Finding, Reruns, Results, Skipped, Suspect, Undecided, thread_race,
+};
 use crate::trial::{Finished, Miss};
 use crate::undecided::ReasonId;
 
@@ -139,8 +141,11 @@ impl Judge<'_> {
         let reruns = Reruns { reproduced: reruns.reproduced.min(failures.len()), ..reruns };
         let mut failure =
             failures.into_iter().min_by_key(|failure| failure.example.trial.id != shown);
-        if let Some((failure, cause)) = failure.as_mut().zip(container_cause) {
-            failure.diagnosis.narrow_to(cause, &failure.example.trial);
+        if let Some(Suspect { diagnosis, example, .. }) = &mut failure {
+            thread_race::withdraw_cause(diagnosis, &example.trial);
+            if let Some(cause) = container_cause {
+                diagnosis.narrow_to(cause, &example.trial);
+            }
         }
         Ok(failure.map(|Suspect { diagnosis, example, measurement, .. }| Finding {
             diagnosis,

@@ -31,6 +31,7 @@ mod scope;
 mod sequence;
 mod shrink;
 mod start_cache;
+pub(crate) mod thread_race;
 mod topic_names;
 
 use std::cell::{Cell, RefCell};
@@ -579,6 +580,7 @@ impl Search<'_> {
         }
         for finding in &mut results.findings {
             self.compare_with_real_clock(baseline, finding)?;
+            thread_race::withdraw_cause(&mut finding.diagnosis, &finding.trial);
             self.find_container_cause(baseline, finding)?;
         }
         Ok(())

@@ -6,7 +6,7 @@ use super::{Attempt, Doubtful, Suspect};
 use crate::baseline::Baseline;
 use crate::diagnosis::{Cause, container_fact};
 use crate::fault::describe_all;
-use crate::search::{Search, lock};
+use crate::search::{Search, lock, thread_race};
 
 /// The first reruns that had the failure. They are the result if no later ones have it, as after
 /// Ctrl-C.
@@ -53,7 +53,10 @@ impl Search<'_> {
         let is_suggested = |cause: &Cause| container_fact(*cause, &failure.example.trial).is_some();
         if Cause::OF_CONTAINERS.iter().any(is_suggested) {
             (self.console.line)("the container may be the cause, which only more reruns can show");
-        } else if diagnosis.cause == suspect.diagnosis.cause && diagnosis.cause != Cause::Unknown {
+        } else if diagnosis.cause == suspect.diagnosis.cause
+            && diagnosis.cause != Cause::Unknown
+            && !thread_race::is_possible(diagnosis, &failure.example.trial)
+        {
             (self.console.line)(&format!("cause in both trials: {}", diagnosis.explanation));
         }
         (self.console.line)("reducing it and counting reruns; for the report now, press Ctrl-C");
