@@ -187,7 +187,7 @@ pub const fn wording(cause: Cause) -> Wording {
         ),
         Cause::Unknown => Wording::new(
             "unknown; the traffic matches no known pattern",
-            "compare the steps above with the application's log",
+            "compare the steps below with the application's log",
         ),
         Cause::IdempotencyBodyChanged => Wording::new(
             "a call is repeated with the same idempotency key and a different body, so the API rejects it",
