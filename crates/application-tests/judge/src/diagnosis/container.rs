@@ -29,9 +29,11 @@ impl Diagnosis {
     pub fn narrow_to(&mut self, cause: Cause, trial: &Finished) {
         let Some(fact) = container_fact(cause, trial) else { return };
         timeline::insert(&mut self.timeline, fact);
-        self.general_cause = Some(self.cause).filter(|general| *general != Cause::Unknown);
+        let is_known = |general: &Cause| *general != Cause::Unknown;
+        let reported = Some(self.cause).filter(is_known);
+        self.general_cause = Some(self.cause_in_trial()).filter(is_known);
         self.fix = cause.general_fix().into();
-        if let Some(general) = self.general_cause.filter(|_| cause == Cause::SignalNotForwarded) {
+        if let Some(general) = reported.filter(|_| cause == Cause::SignalNotForwarded) {
             self.fix += &format!("; a crash can still do this, because {}", general.text());
         }
         self.cause = cause;

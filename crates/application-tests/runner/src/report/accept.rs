@@ -13,7 +13,7 @@ pub fn entry_for(Finding { diagnosis, trial, faults, reruns, .. }: &Finding) -> 
     let input = diagnosis.input?;
     let log = TrialLog::new(trial);
     let place = log.place_for(input);
-    let call = failed_call(trial, &log, input, diagnosis.cause, faults);
+    let call = failed_call(trial, &log, input, diagnosis.cause_in_trial(), faults);
     Accepted::of(diagnosis, FailurePoint { place, call }, faults)
         .filter(|_| is_acceptable(diagnosis.violation) && reruns.reproduced > 0)
 }

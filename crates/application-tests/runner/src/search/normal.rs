@@ -19,7 +19,7 @@ use crate::baseline::{Baseline, Timing, Unrepeatable};
 use crate::call::Call;
 use crate::clock::ClockKind;
 use crate::coverage::Example;
-use crate::fault_free::expects_fixed_inputs;
+use crate::fault_free::{expects_fixed_inputs, random_loss};
 use crate::history::Destination;
 use crate::obstacle::{Failure, instance_conflict, unused_dependency};
 use crate::rules::names::may_have_state;
@@ -296,7 +296,10 @@ impl Search<'_> {
             if !self.differ(real, &control) {
                 return Err(Fallback::Differs.into());
             }
-            if simulated.end == End::Settled && !self.differ(&control, simulated) {
+            // Such a loss is reported as a violation, but only if there is no baseline.
+            let scope = self.context.test.judged_scope();
+            let has_loss = random_loss(&lock(&self.monitor.normal_runs), &scope).is_some();
+            if !has_loss && simulated.end == End::Settled && !self.differ(&control, simulated) {
                 self.note_failure(ReasonId::FailedOnceWithoutFaults.with(DIFFERED_ONCE));
                 *runs = self.run_with_clock(self.context.clock, 2)?;
             }

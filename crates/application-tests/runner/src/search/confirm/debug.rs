@@ -66,7 +66,8 @@ struct AgentTrial {
 }
 
 fn is_same(found: &Diagnosis, finding: &Finding) -> bool {
-    found.violation == finding.diagnosis.violation && found.cause == finding.diagnosis.cause
+    found.violation == finding.diagnosis.violation
+        && found.cause == finding.diagnosis.cause_in_trial()
 }
 
 impl Search<'_> {
