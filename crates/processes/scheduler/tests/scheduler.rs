@@ -165,6 +165,22 @@ fn a_seed_decides_the_order_the_time_and_the_random_bytes() {
 }
 
 #[test]
+fn another_run_does_not_change_the_list_of_mounts() {
+    let Some(_guard) = begin() else { return };
+    let script = "cat /proc/self/mountinfo";
+    let alone = run(0, script).output;
+    assert!(alone.contains(" - proc "), "{alone}");
+
+    let other = start(&settings(0), &|controller| {
+        controller.channel().write_all(&[0]).unwrap();
+        _ = controller.channel().read(&mut [0]);
+    });
+    let other = other.unwrap();
+    other.channel().read_exact(&mut [0]).unwrap();
+    assert_eq!(run(0, script).output, alone);
+}
+
+#[test]
 fn a_spin_and_an_unknown_wait_end_and_are_named() {
     let Some(_guard) = begin() else { return };
     let program = String::from("threads");

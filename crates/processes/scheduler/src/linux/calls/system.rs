@@ -36,6 +36,36 @@ fn without_counters(stat: &str) -> Option<String> {
     Some(format!("{name}) {}", Vec::from_iter(fields).join(" ")))
 }
 
+/// Returns the number of a value, counted from 1 in the order in which the values are first seen.
+fn number_of<'a>(seen: &mut Vec<&'a str>, value: &'a str) -> usize {
+    let index = seen.iter().position(|other| *other == value).unwrap_or(seen.len());
+    if index == seen.len() {
+        seen.push(value);
+    }
+    index + 1
+}
+
+/// Renumbers the mounts and the anonymous devices in `/proc/PID/mountinfo`.
+///
+/// The kernel takes those numbers from pools that all namespaces share. A JVM parses this file in
+/// Java, so their lengths would change when it compiles methods and collects garbage.
+fn with_own_mount_numbers(mounts: &str) -> Option<String> {
+    let mut ids = Vec::new();
+    let mut minors = Vec::new();
+    let mut text = String::new();
+    for line in mounts.lines() {
+        let mut fields = line.splitn(4, ' ');
+        let id = number_of(&mut ids, fields.next()?);
+        let parent = number_of(&mut ids, fields.next()?);
+        let device = match fields.next()?.split_once(':')? {
+            ("0", minor) => format!("0:{}", number_of(&mut minors, minor)),
+            (major, minor) => format!("{major}:{minor}"),
+        };
+        text += &format!("{id} {parent} {device} {}\n", fields.next()?);
+    }
+    Some(text)
+}
+
 impl Tracer {
     fn cpu_time(&mut self, id: i32) -> Nanos {
         let process = self.process_of(id);
@@ -144,6 +174,7 @@ impl Tracer {
             _ => match path.strip_prefix("/proc/")?.rsplit_once('/')?.1 {
                 "stat" => without_counters(&fs::read_to_string(copy).ok()?)?,
                 "statm" => format!("100000 {RESIDENT_PAGES} 1000 100 0 10000 0\n"),
+                "mountinfo" => with_own_mount_numbers(&fs::read_to_string(copy).ok()?)?,
                 "schedstat" => "0 0 0\n".into(),
                 _ => return None,
             },
