@@ -167,7 +167,8 @@ fn a_seed_decides_the_order_the_time_and_the_random_bytes() {
 #[test]
 fn another_run_does_not_change_the_list_of_mounts() {
     let Some(_guard) = begin() else { return };
-    let script = "cat /proc/self/mountinfo";
+    // The `cat` of BusyBox uses `sendfile`, which copies the real content.
+    let script = "sed -n p /proc/self/mountinfo";
     let alone = run(0, script).output;
     assert!(alone.contains(" - proc "), "{alone}");
 
