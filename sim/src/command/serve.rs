@@ -10,7 +10,7 @@ use seedlog_sim_live::{Setup, recording};
 
 use super::cli::{duration, number};
 use super::error::{CommandError, OptionError, ValueError};
-use super::output::{CommandReport, Output};
+use super::output::{CommandReport, FileKind, Output, OutputFile, check_files};
 use super::page;
 use crate::run::{Verdict, shell_word};
 use crate::scenario::starter::read_scenario;
@@ -97,13 +97,27 @@ fn setup(args: &ServeArgs) -> Result<Setup, CommandError> {
     Ok(setup)
 }
 
+/// Returns the file of `--record`, and the existing ones that further clusters would replace.
+fn recordings(path: &Path) -> Vec<OutputFile> {
+    let stem = format!("{}-", path.file_stem().unwrap_or_default().display());
+    let extension = path.extension().map(|extension| format!(".{}", extension.display()));
+    let extension = extension.unwrap_or_default();
+    let has_id = |name: &str| {
+        let id = name.strip_prefix(&stem).and_then(|rest| rest.strip_suffix(&extension));
+        id.is_some_and(|id| id.parse::<u64>().is_ok())
+    };
+    let mut files = vec![FileKind::ServeRecording.at(path)];
+    files.extend(FileKind::ServeRecording.in_directory(&path.with_file_name(""), has_id));
+    files
+}
+
 /// Serves until Ctrl-C, and prints the report.
 pub fn command(args: &ServeArgs) -> Result<u8, CommandError> {
     if args.host.is_unspecified() && args.advertise.is_none() {
         return Err(OptionError::NotAdvertised(args.host).into());
     }
     if let Some(path) = &args.record {
-        super::output::check_file(path, args.scenario.as_slice())?;
+        check_files(recordings(path), args.scenario.as_slice())?;
     }
     let first = if args.no_cluster { None } else { Some(setup(args)?) };
     serve(Options {

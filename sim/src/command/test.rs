@@ -11,12 +11,13 @@ use std::sync::Once;
 use clap::Args;
 use seedlog_recording::{Origin, is_recording};
 use seedlog_sim_test::{
-    Console, Effects, Note, Outcome, Resume, SearchOptions, Shard, Spec, Test, search, try_inputs,
+    Console, Effects, Note, Outcome, Resume, SearchOptions, Shard, Spec, StoreOption, Test, search,
+    try_inputs,
 };
 
 use super::cli::{ShardChoice, shard};
 use super::error::{CommandError, RecordingError};
-use super::output::{Case, CommandReport, Output, Suite, check_file, warn};
+use super::output::{Case, CommandReport, FileKind, Output, Suite, check_files, warn};
 use super::sweep::fleet;
 use super::{page, print, progress};
 use crate::run::{Recording, Verdict, shell_word};
@@ -236,6 +237,31 @@ fn test_file(
     }
 }
 
+/// Returns the paths that a test may read: its file, those of its options, and the words of its
+/// commands.
+fn input_files(file: Option<&Path>, test: &Test) -> Vec<PathBuf> {
+    let Test { spec, options, processes, directory, .. } = test;
+    let mut paths = Vec::from_iter(spec.input_file.iter().chain(&spec.input_records).cloned());
+    let lists = [&spec.schema, &spec.key_schema, &spec.preload, &spec.template];
+    let lists = lists.into_iter().chain([&options.env_file, &options.password_file]);
+    let mut arguments = Vec::from_iter(lists.flatten().chain(&spec.postgres));
+    for format in spec.topic.values() {
+        paths.extend(format.input_file.iter().chain(&format.input_records).cloned());
+        arguments.extend(format.schema.iter().chain(&format.key_schema));
+    }
+    for store in [&options.mysql, &options.mongodb, &options.redis] {
+        if let Some(StoreOption::File(file)) = store {
+            arguments.push(file);
+        }
+    }
+    arguments.extend(processes.iter().flat_map(|process| &process.command));
+    for argument in arguments {
+        // An argument can be `TOPIC=FILE`, `FILE#MESSAGE`, or a line for the shell.
+        paths.extend(argument.split(['=', '#', ' ']).chain([&**argument]).map(PathBuf::from));
+    }
+    paths.iter().map(|path| directory.join(path)).chain(file.map(Path::to_owned)).collect()
+}
+
 /// Fails if a file is for `sim replay`.
 fn reject_recording(path: &Path) -> Result<(), RecordingError> {
     // Reading from a pipe would consume its content.
@@ -320,8 +346,8 @@ pub fn command(args: &TestArgs, words: &[OsString]) -> Result<u8, CommandError> 
     }
     let output =
         Output { json: args.json, junit: args.junit.as_deref(), html: args.html.as_deref() };
-    output.check(file.as_slice())?;
-    args.record.iter().try_for_each(|path| check_file(path, file.as_slice()))?;
+    let recording = FileKind::TestRecording.at_option(args.record.as_ref());
+    check_files(output.files().chain(recording), &input_files(file, &test))?;
     if let Some(file) = file {
         warn(&format!("{} runs these commands:", file.display()));
         test.commands().iter().for_each(|command| warn(&format!("  {command}")));

@@ -25,6 +25,8 @@ mod records;
 #[cfg(target_os = "linux")]
 mod starts;
 #[cfg(target_os = "linux")]
+mod user_files;
+#[cfg(target_os = "linux")]
 mod user_rules;
 #[cfg(target_os = "linux")]
 mod verdicts;

@@ -1,8 +1,6 @@
 //! `sim run`, and the file handling that all commands share.
 
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::Write as _;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -10,7 +8,7 @@ pub use seedlog_sim_run::execute::*;
 
 use super::cli::{RunArgs, RunSelector};
 use super::error::{CommandError, RecordingError};
-use super::output::{CommandReport, FileError, Output};
+use super::output::{CommandReport, FileKind, Output, check_files};
 use super::progress::finish_with_bar;
 use super::{held, print};
 use crate::run::{Recording, Run};
@@ -78,21 +76,16 @@ fn other_kind(path: &Path) -> Option<RecordingError> {
     RecordingError::of_test_file(&file, &text)
 }
 
-/// Creates an output file. Call it before the run, so that an invalid path fails early.
-pub fn create(path: &Path) -> Result<File, FileError> {
-    File::create(path).map_err(|error| FileError::unwritable(path, error))
-}
-
 /// Runs `sim run`.
 pub fn command(args: &RunArgs) -> Result<u8, CommandError> {
     let (scenario, seed) = load_selected(&args.selector)?;
     let report = match &args.record {
         Some(path) => {
             let text = read_scenario(&args.selector.scenario)?;
-            let mut file = create(path)?;
+            let file = FileKind::RunRecording.at(path);
+            check_files([file.clone()], &[&args.selector.scenario])?;
             let (report, recording) = record_extended(&scenario, text, seed);
-            let written = file.write_all(recording.print().as_bytes());
-            written.map_err(|error| CommandError::io(path, error))?;
+            file.write(&recording.print())?;
             report
         }
         None => finish_with_bar(Run::extended(&scenario, seed, !args.no_checks)),

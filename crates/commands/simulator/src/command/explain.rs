@@ -21,9 +21,9 @@ pub fn command(args: &ExplainArgs) -> Result<u8, CommandError> {
         let file = args.selector.scenario.display().to_string();
         return Err(RecordingError::ExplainOfServed { file }.into());
     }
-    let whole = shrink::load_or_record(&args.selector)?;
     let output = Output { html: args.html.as_deref(), ..Output::default() };
     output.check(&[&args.selector.scenario])?;
+    let whole = shrink::load_or_record(&args.selector)?;
     catch_ctrl_c();
     let explained = explain(
         &whole,

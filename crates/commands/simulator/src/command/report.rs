@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::cli::{ReportArgs, RunSelector};
 use super::error::CommandError;
+use super::output::{FileKind, check_files};
 use super::shrink::{self, Failure, MIN_REPRODUCED, VALIDATION_SEEDS};
 use super::{execute, parallel, print};
 use crate::run::{Report, Size};
@@ -17,6 +18,10 @@ const PAGES: [(&str, Page); 2] = [("scenarios.md", scenarios), ("zoo.md", zoo)];
 
 /// Runs `sim report`.
 pub fn command(args: &ReportArgs) -> Result<u8, CommandError> {
+    if !args.check {
+        let files = PAGES.map(|(name, _)| FileKind::Report.at(args.reports.join(name)));
+        check_files(files, &[&args.scenarios])?;
+    }
     let mut differ = false;
     for (name, write) in PAGES {
         let path = args.reports.join(name);
@@ -29,7 +34,7 @@ pub fn command(args: &ReportArgs) -> Result<u8, CommandError> {
                 print::out(&format!("{} differs {}\n", path.display(), first_change(&old, &page)));
             }
         } else {
-            std::fs::write(&path, page).map_err(|error| CommandError::io(&path, error))?;
+            FileKind::Report.at(path).write(&page)?;
         }
     }
     if args.check && !differ {

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::cli::{RunSelector, ShrinkArgs};
 use super::error::{CommandError, RecordingError};
-use super::output::{may_write, write_file};
+use super::output::{FileKind, check_files};
 use super::progress::{INTERRUPTED, catch_ctrl_c, is_interrupted};
 use super::{execute, print};
 use crate::analysis::shrink::{Changes, Effort, Shrunk, left, replay, smallest};
@@ -19,8 +19,10 @@ const LINES: usize = 60;
 
 /// Shrinks one run.
 pub fn command(args: &ShrinkArgs) -> Result<u8, CommandError> {
+    let record = FileKind::RunRecording.at_option(args.record.as_ref());
+    let script = FileKind::Script.at_option(args.script.as_ref());
+    check_files(record.into_iter().chain(script), &[&args.selector.scenario])?;
     let whole = load_or_record(&args.selector)?;
-    args.record.iter().chain(&args.script).try_for_each(|path| may_write(path))?;
     let (report, size) = measure(&whole);
     let Some(failure) = Failure::of(&report) else {
         let verdict = report.verdict.name();
@@ -46,10 +48,12 @@ pub fn command(args: &ShrinkArgs) -> Result<u8, CommandError> {
     text.push_str(&describe(&small, size, &changes));
     let recording = small.recording.print();
     let script = small.script().map_or((&*recording, "replay"), |script| (script, "run"));
-    for (path, (content, verb)) in [(&args.record, (&*recording, "replay")), (&args.script, script)]
-    {
+    for (kind, path, (content, verb)) in [
+        (FileKind::RunRecording, &args.record, (&*recording, "replay")),
+        (FileKind::Script, &args.script, script),
+    ] {
         if let Some(path) = path {
-            write_file(path, content)?;
+            kind.at(path).write(content)?;
             let _ = writeln!(text, "sim {verb} {}", word(path));
         }
     }

@@ -38,7 +38,7 @@ use self::outcome::Outcome;
 use self::overview::Overview;
 use self::report::Report;
 use super::cli::CheckArgs;
-use super::output::{self, CommandReport, Output, check_file, write_file};
+use super::output::{self, CommandReport, FileKind, Output};
 use super::progress::INTERRUPTED;
 
 /// Runs `sim check`, and returns its exit code.
@@ -52,18 +52,24 @@ pub fn command(args: &CheckArgs) -> Result<u8, CheckError> {
     if matches!(result, Err(CheckError::Interrupted)) { Ok(INTERRUPTED) } else { result }
 }
 
+fn formats_of(args: &CheckArgs) -> Output<'_> {
+    Output { json: args.json, junit: args.junit.as_deref(), html: args.html.as_deref() }
+}
+
 /// Checks the output files before the long work begins.
 fn prepare_outputs(args: &CheckArgs) -> Result<(), CheckError> {
-    match &args.write {
-        Some(path) if saved::is_one_file(path) => check_file(path, &args.files)?,
-        Some(path) => std::fs::create_dir_all(path)
-            .map_err(|source| CheckError::CreateDirectory { path: path.clone(), source })?,
-        None => {}
-    }
-    for path in [&args.junit, &args.html, &args.sarif].into_iter().flatten() {
-        check_file(path, &args.files)?;
-    }
-    Ok(())
+    let mut files = match &args.write {
+        Some(path) if saved::is_one_file(path) => vec![FileKind::CheckScenario.at(path)],
+        Some(path) => {
+            std::fs::create_dir_all(path)
+                .map_err(|source| CheckError::CreateDirectory { path: path.clone(), source })?;
+            FileKind::CheckScenario.in_directory(path, saved::may_choose)
+        }
+        None => Vec::new(),
+    };
+    files.extend(formats_of(args).files());
+    files.extend(FileKind::Sarif.at_option(args.sarif.as_ref()));
+    Ok(output::check_files(files, &args.files)?)
 }
 
 fn check_files(mut checker: Checker<'_>, args: &CheckArgs) -> Result<u8, CheckError> {
@@ -138,12 +144,9 @@ fn write(outcome: &Outcome<'_>, overview: Option<&Overview<'_>>) -> Result<u8, C
         });
         report.page = Some(output::html(&blocks));
     }
-    let sarif = args.sarif.as_ref();
-    let written =
-        sarif.map(|path| write_file(path, &format!("{:#}\n", sarif::log(outcome, findings))));
-    let output =
-        Output { json: args.json, junit: args.junit.as_deref(), html: args.html.as_deref() };
-    let exit_code = output.write(report)?;
+    let sarif = FileKind::Sarif.at_option(args.sarif.as_ref());
+    let written = sarif.map(|file| file.write(&format!("{:#}\n", sarif::log(outcome, findings))));
+    let exit_code = formats_of(args).write(report)?;
     written.transpose()?;
     Ok(exit_code)
 }

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::analysis::Analysis;
+use super::failures::FAILURES;
 use super::results::Risk;
 use super::verdict::Summary;
-use crate::command::output::{FileError, Labeled, write_file};
+use crate::command::output::{FileError, FileKind, Labeled};
 use crate::command::shrink::word;
 use crate::delivery::Statement;
 use crate::scenario::claims::ClaimKind;
@@ -16,12 +17,19 @@ pub fn is_one_file(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "toml")
 }
 
+/// Returns whether a scenario may get this name in the directory. Only the analysis shows which
+/// applications and topics precede the name of the failure.
+pub fn may_choose(name: &str) -> bool {
+    let name = format!("-{name}");
+    FAILURES.iter().any(|failure| name.ends_with(&format!("-{}.toml", failure.slug())))
+}
+
 /// Saves the scenario of every failure, or only that of the most serious finding.
 pub fn write(summary: &Summary<'_>) -> Result<(), FileError> {
     for analysis in &summary.analyses {
         for index in 0..analysis.rows.len() {
             if let Some(file) = path(summary, analysis, index) {
-                write_file(&file, &saved_text(analysis, index))?;
+                FileKind::CheckScenario.at(file).write(&saved_text(analysis, index))?;
             }
         }
     }

@@ -3,6 +3,7 @@
 mod blocks;
 mod file;
 mod junit;
+mod kind;
 
 use std::io::Write as _;
 use std::path::Path;
@@ -10,8 +11,9 @@ use std::path::Path;
 use serde_json::Value;
 
 pub use self::blocks::{Block, Cell, Labeled, html};
-pub use self::file::{FileError, check_file, may_write, write_file};
+pub use self::file::{FileError, OutputFile, check_files};
 pub use self::junit::{Case, Suite};
+pub use self::kind::FileKind;
 use super::print;
 use crate::run::Verdict;
 
@@ -44,18 +46,22 @@ pub struct Output<'a> {
 }
 
 impl Output<'_> {
+    pub fn files(&self) -> impl Iterator<Item = OutputFile> {
+        FileKind::Junit.at_option(self.junit).into_iter().chain(FileKind::Html.at_option(self.html))
+    }
+
     /// Checks its files before the long work begins.
     pub fn check(&self, inputs: &[impl AsRef<Path>]) -> Result<(), FileError> {
-        self.junit.iter().chain(&self.html).try_for_each(|path| check_file(path, inputs))
+        check_files(self.files(), inputs)
     }
 
     /// Prints a report, also if one of its files cannot be written. Returns the exit code.
     pub fn write(&self, report: CommandReport) -> Result<u8, FileError> {
         let CommandReport { verdict, blocks, suites, json, page } = report;
         // Write the files first, because the process exits if it cannot print.
-        let junit = self.junit.map(|path| write_file(path, &junit::print(&suites)));
+        let junit = self.junit.map(|path| FileKind::Junit.at(path).write(&junit::print(&suites)));
         let page = || page.unwrap_or_else(|| html(&blocks));
-        let html = self.html.map(|path| write_file(path, &page()).map(|()| path));
+        let html = self.html.map(|path| FileKind::Html.at(path).write(&page()).map(|()| path));
         if !self.json {
             print::out(&blocks::text(&blocks));
         } else if !json.is_null() {

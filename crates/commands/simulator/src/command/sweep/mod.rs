@@ -31,7 +31,7 @@ pub fn command(args: &SweepArgs) -> Result<u8, CommandError> {
         eprintln!("sim: nothing to run in this shard: the sweep has fewer runs than shards");
     }
     let output = Output { json: args.json, junit: args.junit.as_deref(), html: None };
-    output.check(&args.scenarios)?;
+    output.check(&plan::inputs(args)?)?;
     let (mut reports, mut outcomes) = run_all(&jobs, args);
     outcome::tolerate_undecided(args.tolerance, &mut outcomes);
     let gap = is_interrupted()

@@ -56,6 +56,12 @@ pub fn jobs(args: &SweepArgs, shard: Shard) -> Result<Vec<Job>, CommandError> {
     Ok((shard.index..runs).step_by(step).map(job).collect())
 }
 
+/// Returns the scenario files of a sweep.
+pub fn inputs(args: &SweepArgs) -> Result<Vec<PathBuf>, OptionError> {
+    let zoo = args.zoo.as_deref().map(files).transpose()?;
+    Ok([args.scenarios.clone(), zoo.unwrap_or_default()].concat())
+}
+
 /// Returns the scenario's name and text with normalized line endings, for the sweep ID.
 fn text_of(scenario: &Scenario) -> String {
     // A pipe cannot be read again.
