@@ -12,6 +12,7 @@ use seedlog::message::overview::DescribeQuorumRequest;
 use seedlog::message::{Request, Response};
 use seedlog_wire::Role;
 
+use super::outputs::{check_data, check_recording};
 use super::settings::{SettingsArgs, warn_about_ignored};
 use crate::address::{endpoint, endpoints};
 use crate::error::SettingError;
@@ -97,13 +98,23 @@ impl NodeArgs {
             Some(voters) => Some(voters),
             None => bootstrap_voters(&settings, id, role)?,
         };
-        Ok(Identity {
+        let identity = Identity {
             id,
             voters: given(voters, None, "--voters ID@HOST:PORT,..", VOTERS)?,
             data: given(self.data.clone(), data, "--data DIR", "log.dirs")?,
             config,
             settings,
-        })
+        };
+        if let Some(path) = &self.record {
+            check_recording(path, self.settings.config.as_deref())?;
+        }
+        if role == Role::Broker && identity.is_combined() {
+            check_data(&identity.data.join(format!("controller-{id}")))?;
+            check_data(&identity.data.join(format!("broker-{id}")))?;
+        } else {
+            check_data(&identity.data)?;
+        }
+        Ok(identity)
     }
 }
 

@@ -7,6 +7,7 @@ mod control;
 mod error;
 mod identity;
 mod line;
+mod outputs;
 mod process;
 mod produce;
 mod service;

@@ -17,7 +17,7 @@ use crate::settings::{Settings, argument};
 pub struct SettingsArgs {
     /// Settings file: a Kafka `server.properties` file, or TOML with the same names.
     #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
+    pub config: Option<PathBuf>,
     /// Set a Kafka broker setting (repeatable; `--help` lists them). Overrides environment
     /// variables such as SEEDLOG_SET_LOG_RETENTION_MS, which override the --config file.
     #[arg(long = "set", value_name = "NAME=VALUE", value_parser = SettingParser(argument))]

@@ -10,6 +10,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::console::Console;
 use super::error::Error;
+use super::outputs::{check_data, check_recording};
 use super::settings::{SettingsArgs, warn_about_ignored};
 use super::terminal::{print, warn_if_slow};
 use crate::address::LOOPBACK;
@@ -69,8 +70,22 @@ pub struct UpArgs {
     settings: SettingsArgs,
 }
 
+fn check_outputs(args: &UpArgs) -> Result<(), SettingError> {
+    let controllers = (1..=args.controllers).map(|number| format!("controller-{number}"));
+    for node in controllers.chain((1..=args.brokers).map(|number| format!("broker-{number}"))) {
+        if let Some(record) = &args.record {
+            check_recording(&record.join(format!("{node}.rec")), args.settings.config.as_deref())?;
+        }
+        if let Some(data) = &args.data {
+            check_data(&data.join(node))?;
+        }
+    }
+    Ok(())
+}
+
 /// Runs `seedlog up`.
 pub async fn up(args: UpArgs) -> Result<(), Error> {
+    check_outputs(&args).map_err(Error::Usage)?;
     let UpArgs { brokers, port, controllers, data, services, http, record, settings, .. } = args;
     let processes = !args.in_process && (args.processes || services);
     let mut config = cluster::defaults(brokers);

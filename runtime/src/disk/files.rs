@@ -49,6 +49,11 @@ const NODE_FILES: [(FileKey, &str); 5] = [
     (FileKey::CleanShutdown, ".kafka_cleanshutdown"),
 ];
 
+/// The other files that a node writes in its directory, apart from `format`.
+#[cfg(feature = "cli")]
+const OTHER_FILES: [&str; 5] =
+    [".lock", "checkpoints", "controllers", "directory-id", INCOMPLETE_METADATA];
+
 /// A data directory, locked by this process.
 pub struct Files {
     root: PathBuf,
@@ -85,6 +90,25 @@ pub fn hold(lock: &File, path: &Path) -> Result<(), StorageError> {
 
 /// Startup.
 impl Files {
+    /// Returns what a node would replace or delete in a directory that no node has used yet.
+    #[cfg(feature = "cli")]
+    pub fn foreign_file(root: &Path) -> Option<PathBuf> {
+        let read = |name| std::fs::read(root.join(name)).unwrap_or_default();
+        let has_format = String::from_utf8_lossy(&read("format")).trim().parse::<u32>().is_ok();
+        if has_format || seedlog::format::MetaProperties::decode(&read(NODE_FILES[0].1)).is_some() {
+            return None;
+        }
+        let names = NODE_FILES.iter().map(|(_, name)| *name).chain(OTHER_FILES).chain(["format"]);
+        let mut written = Vec::from_iter(names.map(|name| root.join(name)));
+        let drafts = written.iter().map(|path| path.with_extension("new"));
+        // A crash during the first start can leave the draft of `format`.
+        written.extend(Vec::from_iter(drafts.filter(|path| !path.ends_with("format.new"))));
+        let has_content = |path: &PathBuf| path.metadata().is_ok_and(|found| found.len() > 0);
+        let entries = std::fs::read_dir(root).ok()?.flatten().map(|entry| entry.path());
+        let deleted = entries.filter(|path| path.to_string_lossy().ends_with(DELETE_SUFFIX));
+        written.into_iter().find(has_content).or(deleted.min())
+    }
+
     /// Locks and opens a data directory, creating it if needed.
     pub fn open(root: &Path) -> Result<Files, StorageError> {
         create_dir(root).map_err(at(root))?;

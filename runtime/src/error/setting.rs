@@ -90,6 +90,19 @@ pub enum SettingError {
          on 127.0.0.1, or pass --allow-unauthenticated if the network is trusted"
     )]
     UnauthenticatedService { at: Endpoint },
+    #[error("{} is the file of --config; pass another path to --record", .path.display())]
+    RecordingIsInput { path: PathBuf },
+    #[error(
+        "{} exists and is not the recording of a node; pass another path to --record",
+        .path.display()
+    )]
+    NotARecording { path: PathBuf },
+    #[error(
+        "{} is not a file of seedlog, and a node would replace or delete it; pass a new or empty \
+         directory to --data",
+        .path.display()
+    )]
+    ForeignFile { path: PathBuf },
 }
 
 /// The exported API reports errors as text.
