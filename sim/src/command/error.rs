@@ -34,6 +34,11 @@ pub enum CommandError {
     )]
     NoTestFile { file: &'static str },
     #[error(
+        "{file} has [[test.process]] tables, so the {replaced} from the command line cannot \
+         replace its own; edit the process there and run `sim test`, or name another test file"
+    )]
+    DefaultHasProcesses { file: &'static str, replaced: &'static str },
+    #[error(
         "{id}: no such file or built-in scenario; to look up that identifier, run \
          `sim describe {id}`"
     )]

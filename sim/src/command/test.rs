@@ -20,7 +20,8 @@ use super::error::{CommandError, RecordingError};
 use super::output::{Case, CommandReport, FileKind, Output, Suite, check_files, warn};
 use super::sweep::fleet;
 use super::{page, print, progress};
-use crate::run::{Recording, Verdict, shell_word};
+use crate::run::{Recording, Verdict};
+use crate::scenario::text::read_file;
 
 /// The file that `sim init` writes.
 pub const DEFAULT_FILE: &str = "seedlog.toml";
@@ -30,7 +31,7 @@ const PROGRESS_INTERVAL: u64 = 15;
 #[derive(Args, Debug)]
 pub struct TestArgs {
     /// A file whose `[test]` table has these options. Those of the command line take precedence
-    /// [default without a command: seedlog.toml, which `sim init` writes].
+    /// [default: seedlog.toml if it exists, also with a command or an image].
     #[arg(value_name = "FILE")]
     pub scenario: Option<PathBuf>,
     /// Repeat the faults of a failure that an earlier test wrote to this file.
@@ -199,42 +200,48 @@ pub fn with_console<T>(verbose: bool, work: impl FnOnce(&Console<'_>) -> T) -> T
     outcome
 }
 
-fn describe_unused_file(spec: &Spec, options: &SearchOptions) -> String {
-    let command = if spec.command.is_empty() { "" } else { " -- COMMAND" };
-    match &options.container.image {
-        Some(image) => format!(
-            "warning: an image was given, so {DEFAULT_FILE} does not apply; to use it, run \
-             `sim test {DEFAULT_FILE} --image {}{command}`",
-            shell_word(image)
-        ),
-        None => format!(
-            "warning: a command was given, so {DEFAULT_FILE} does not apply, and neither does its \
-             isolation; to use it, run `sim test {DEFAULT_FILE}{command}`"
-        ),
-    }
-}
-
-/// Returns the file of a test. A command line that has a command does not read the default one.
+/// Returns the file of a test: the one that the command line names, or else the default one.
 fn test_file(
     args: &TestArgs,
     spec: &mut Spec,
     options: &mut SearchOptions,
 ) -> Result<Option<PathBuf>, CommandError> {
     let named = args.scenario.clone().or(args.replay.clone()).or_else(|| options.take_scenario());
-    if named.is_some() {
-        Ok(named)
-    } else if let Some(file) = spec.postgres.as_mut().filter(|given| given.ends_with(".toml")) {
-        Ok(Some(std::mem::take(file).into()))
-    } else if !spec.command.is_empty() || options.container.image.is_some() {
-        if Path::new(DEFAULT_FILE).exists() {
-            warn(&describe_unused_file(spec, options));
+    let named = named.or_else(|| {
+        let file = spec.postgres.as_mut().filter(|given| given.ends_with(".toml"))?;
+        Some(std::mem::take(file).into())
+    });
+    let default = Path::new(DEFAULT_FILE);
+    // A broken link is an error, because the test would otherwise run without its claims.
+    let has_default = default.symlink_metadata().is_ok();
+    if let Some(named) = named {
+        if has_default && named.canonicalize().ok() != default.canonicalize().ok() {
+            warn(&format!("using {} instead of {DEFAULT_FILE}", named.display()));
         }
-        Ok(None)
-    } else if Path::new(DEFAULT_FILE).exists() {
-        Ok(Some(DEFAULT_FILE.into()))
-    } else {
-        Err(CommandError::NoTestFile { file: DEFAULT_FILE })
+        return Ok(Some(named));
     }
+    let replaced = match (spec.command.is_empty(), options.container.image.is_none()) {
+        (true, true) if has_default => return Ok(Some(default.into())),
+        (true, true) => return Err(CommandError::NoTestFile { file: DEFAULT_FILE }),
+        _ if !has_default => return Ok(None),
+        (false, true) => "command",
+        (true, false) => "image",
+        (false, false) => "image and command",
+    };
+    if has_process_tables(default) {
+        return Err(CommandError::DefaultHasProcesses { file: DEFAULT_FILE, replaced });
+    }
+    warn(&format!("applying {DEFAULT_FILE}, with the {replaced} from the command line"));
+    Ok(Some(default.into()))
+}
+
+/// Returns whether a file has `[[test.process]]`. The test itself reports an invalid file.
+fn has_process_tables(path: &Path) -> bool {
+    let has_tables = |root: toml::Table| {
+        let tables = root.get("test").and_then(|test| test.get("process")?.as_array());
+        tables.is_some_and(|tables| !tables.is_empty())
+    };
+    path.is_file() && read_file(path, "").is_ok_and(|text| text.parse().is_ok_and(has_tables))
 }
 
 /// Returns the paths that a test may read: its file, those of its options, and the words of its

@@ -235,3 +235,53 @@ fn a_device_can_be_an_output_and_a_redirected_log_is_kept() {
     finish(sim(&directory).args(line.split(' ')).stdout(log).spawn().expect("sim starts"));
     assert!(read(&directory, "job.log").starts_with(b"an earlier step\n<?xml"));
 }
+
+#[test]
+fn a_command_replaces_only_that_of_the_default_file() {
+    let directory = directory("user-files-default");
+    let file = "# A claim.\n[test]\ncommand = 'true'\ninput = 'orders'\noutput = 'invoices'\n\
+                env = 'CODE=5'\n[claims]\nduplicated = 0\n";
+    write(&directory, "seedlog.toml", file);
+    write(&directory, "app", "echo started; exit ${CODE:-7}");
+    for line in ["test --try -- sh app", "test -- sh app"] {
+        let (code, output) = run(&directory, line);
+        assert!(code == Some(3) && output.contains("exited with code 5"), "{output}");
+        assert!(output.contains("applying seedlog.toml, with the command from"), "{output}");
+    }
+    let replay = String::from_utf8_lossy(&read(&directory, "app-2.toml")).into_owned();
+    assert!(replay.contains("duplicated = 0"), "{replay}");
+    let (_, output) = run(&directory, "test --image ./missing.tar");
+    assert!(output.contains("applying seedlog.toml, with the image from"), "{output}");
+
+    write(&directory, "other.toml", "# No options.\n");
+    let (_, output) = run(&directory, "test other.toml --try -- sh app");
+    assert!(output.contains("using other.toml instead of seedlog.toml"), "{output}");
+    assert!(output.contains("exited with code 7"), "{output}");
+    let (_, output) = run(&directory, "test --replay app-2.toml");
+    assert!(output.contains("using app-2.toml instead of seedlog.toml"), "{output}");
+    let (_, output) = run(&directory, "test ./seedlog.toml --try -- sh app");
+    assert!(!output.contains("instead of seedlog.toml"), "{output}");
+}
+
+#[test]
+fn a_default_file_that_cannot_be_applied_stops_the_test() {
+    let directory = directory("user-files-unusable");
+    let assert_stops = |message: &str| {
+        for line in ["test -- false", "test --try -- false", "test --image ./missing.tar"] {
+            let (code, output) = run(&directory, line);
+            assert!(code == Some(2) && output.contains(message), "{line}: {output}");
+        }
+    };
+    for (file, message) in [
+        ("[[test.process]]\nname = 'a'\ncommand = 'true'\n", "seedlog.toml has [[test.process]]"),
+        ("[test]\nvalue = 'EDIT_ME'\n", "seedlog.toml:2: complete this line"),
+        ("[test]\ninputs = 'orders'\n", "seedlog.toml:2: "),
+        ("[test\n", "seedlog.toml:1: "),
+    ] {
+        write(&directory, "seedlog.toml", file);
+        assert_stops(message);
+    }
+    fs::remove_file(directory.join("seedlog.toml")).expect("the file exists");
+    symlink("moved.toml", directory.join("seedlog.toml")).expect("it can be linked");
+    assert_stops("seedlog.toml: cannot be read");
+}
