@@ -12,13 +12,15 @@ use seedlog_sim_judge::trial::Note;
 use serde::{Deserialize, Serialize};
 
 use super::{Place, frames};
-use crate::secrets::{Secrets, hide_in_source};
+use crate::secrets::{Secrets, SourceCode};
 
 const MAX_ENTRIES: usize = 50_000;
 const MAX_FILE_BYTES: u64 = 4 << 20;
 /// An excerpt has this many lines before its place, and after it.
 const CONTEXT_LINES: u32 = 3;
 const MAX_LINE_BYTES: usize = 160;
+/// A longer line is cut before its secrets are hidden.
+const MAX_EXAMINED_BYTES: usize = 4_096;
 const DEPENDENCY_DIRECTORIES: [&str; 6] =
     ["node_modules", "site-packages", "dist-packages", "vendor", "venv", "target"];
 
@@ -89,10 +91,14 @@ impl Sources {
         let bytes = fs::read(path).ok()?;
         let text = String::from_utf8_lossy(&bytes).replace("\r\n", "\n").replace('\r', "\n");
         let first_line = place.line.saturating_sub(CONTEXT_LINES).max(1);
-        let lines = hide_in_source(text.trim_start_matches('\u{feff}'));
+        // A string may start long before the excerpt.
+        let lines = text.trim_start_matches('\u{feff}').lines();
         let lines = (1..=place.line.saturating_add(CONTEXT_LINES)).zip(lines);
-        let lines = lines.filter(|(number, _)| *number >= first_line).map(|(_, line)| line);
-        let lines = Vec::from_iter(lines);
+        let lines = lines
+            .flat_map(|(_, line)| [&line[..line.floor_char_boundary(MAX_EXAMINED_BYTES)], "\n"]);
+        let SourceCode(source) = secrets.redact(SourceCode(lines.collect())).into_inner();
+        let lines = source.lines().skip(usize::try_from(first_line - 1).ok()?);
+        let lines = Vec::from_iter(lines.map(String::from));
         let start = usize::try_from(place.line.checked_sub(first_line)?).ok()?;
         let rest = lines.get(start..).filter(|rest| !rest.is_empty())?;
         let statement = start..start + statement_length(rest);

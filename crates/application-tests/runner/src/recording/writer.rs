@@ -62,7 +62,7 @@ impl Recorder {
     }
 
     pub fn add_trial(&self, trial: Finished<ObservationLog>, secrets: &Secrets) {
-        lock(&self.state).replacements.add_fields_of(&trial.history);
+        lock(&self.state).replacements.add_fields_of(&trial.history, secrets);
         self.write_line(seedlog_trial_text::to_line(&trial), secrets);
     }
 

@@ -7,7 +7,7 @@ use seedlog::collections::CompactSort as _;
 
 use super::names::{Sensitivity, is_public_value};
 use super::text::{self, Source, Span, is_in_name};
-use super::{HIDDEN, Secret, in_environment};
+use super::{HIDDEN, Secret, forms, in_environment, named};
 use crate::shell::{self, Character, Role};
 use crate::text::is_listed;
 
@@ -109,6 +109,23 @@ impl PasswordFlag {
         let bytes = text.len() - value.trim_start_matches('=').len()..text.len();
         Some(Span { label: format!("the password of {program}"), bytes })
     }
+}
+
+/// Returns the password after the flag that starts some text, in a command that a log quotes.
+pub fn password_flag<'a>(before: &str, text: &'a str) -> Option<&'a str> {
+    let rest = PASSWORD_FLAGS.iter().find_map(|PasswordFlag { programs, flag, value }| {
+        let rest = text.strip_prefix(flag)?;
+        let statement = before.rsplit([';', '|', '\n']).next()?;
+        let mut files = statement.split([' ', '/', '"', '\'', '\0']);
+        files.find(|file| !file.starts_with('-') && is_listed(programs, file))?;
+        let rest = if *value == FlagValue::Attached { rest } else { rest.trim_start_matches(' ') };
+        let rest = rest.trim_start_matches(['=', '\'']);
+        if *value != FlagValue::Login {
+            return Some(rest);
+        }
+        Some(&rest[named::word(rest).find(':')? + 1..])
+    });
+    rest.map(named::word)
 }
 
 fn is_secret(name: &str, value: &str) -> bool {
@@ -230,6 +247,12 @@ impl Scanner {
             candidates.extend(PASSWORD_FLAGS.iter().find_map(|flag| flag.find(text, before)));
             candidates.extend(named_value(text, before));
             candidates.extend(text::spans(text, Source::Argument));
+        }
+        for bytes in forms::tokens(text) {
+            let is_found = candidates.iter().any(|span| span.bytes.contains(&(bytes.end - 1)));
+            if !is_found && !text[bytes.end..].starts_with(EXPANSION) {
+                candidates.push(Span { label: "the key or token".into(), bytes });
+            }
         }
         // In `auth=URL`, the name is that of a service.
         let service = text.split('=').next().unwrap_or(text);

@@ -34,7 +34,7 @@ pub fn parse_variables(entries: &[Entry]) -> [Variables; 2] {
     })
 }
 
-fn is_generated(word: &str) -> bool {
+pub fn is_generated(word: &str) -> bool {
     let digits = word.matches(char::is_numeric).count();
     let is_mixed = word.contains(char::is_uppercase) && word.contains(char::is_lowercase);
     let has_long_part = word
@@ -46,14 +46,12 @@ fn is_generated(word: &str) -> bool {
 }
 
 /// Returns where a value has secrets, whatever its name is. The places may overlap.
-fn places_in(value: &str) -> Vec<Range<usize>> {
+pub fn places_in(value: &str) -> Vec<Range<usize>> {
     let mut places =
         Vec::from_iter(text::spans(value, Source::Argument).into_iter().map(|span| span.bytes));
     let words = value
         .split(|character: char| !character.is_ascii_alphanumeric() && !"_-+".contains(character));
-    places.extend(
-        words.filter(|word| is_generated(word)).map(|word| text::span(value, "", word).bytes),
-    );
+    places.extend(words.filter(|word| is_generated(word)).map(|word| text::range_in(value, word)));
     places.retain(|place| !is_public_value(&value[place.clone()]));
     places.compact_sort_by_key(|place| place.start);
     places

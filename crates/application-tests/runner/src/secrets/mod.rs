@@ -1,11 +1,18 @@
 //! Keeps passwords and tokens out of logs, reports and replay files.
 //!
-//! `command` and `text` find them by their `names`. A [`Secret`] cannot be printed or serialized,
-//! and only [`Secrets::redact`] makes the [`Redacted`] values that are shown or saved.
+//! `command` and `text` find those of a test by their `names`. `hide` removes them from any text,
+//! together with those that only their `forms` show. A [`Secret`] cannot be printed or serialized,
+//! and only that module makes the [`Redacted`] text that is shown or saved.
 
 mod command;
 mod detector;
+mod escapes;
+mod forms;
+mod hide;
+mod named;
 mod names;
+#[cfg(test)]
+mod output_tests;
 mod passwords;
 mod source;
 #[cfg(test)]
@@ -18,17 +25,19 @@ use std::ops::Deref;
 use std::path::Path;
 use std::sync::Arc;
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
 pub use self::command::{Found, Scanner, Syntax, variables};
 pub use self::detector::{SecretDetector, Variables, in_variables, parse_variables};
 use crate::text::is_listed;
 
+pub use self::hide::{LineRedactor, SourceCode};
+pub use self::named::is_secret_field;
 use self::names::{Sensitivity, is_public_value};
 pub use self::names::{names_certain_secret, names_secret};
 pub use self::passwords::UnreadableFile;
-pub use self::source::hide_in_source;
 use self::text::Source;
 
 /// What is shown instead of a secret.
@@ -39,7 +48,9 @@ pub const VARIABLE_PREFIX: &str = "SEEDLOG_SECRET_";
 const MIN_LENGTH: usize = 4;
 /// Shorter values are hidden only where they are a whole word.
 const MIN_LENGTH_IN_WORD: usize = 8;
+/// A long field is cut after at most this many bytes, and then has [`CUT`].
 const MAX_CUT_LENGTH: usize = 51;
+const CUT: &str = "...";
 /// Default logins that are also words of reports, where hiding them would reveal them.
 const REPORT_WORDS: [&str; 11] = [
     "test", "postgres", "mysql", "mongodb", "redis", "kafka", "broker", "client", "consumer",
@@ -47,8 +58,6 @@ const REPORT_WORDS: [&str; 11] = [
 ];
 /// Values that only fill a required setting. A replay file keeps them, so that it runs as it is.
 const DUMMIES: &str = "test testing dummy fake example changeme unused x xxx minioadmin";
-const RESERVED_IN_URL: &AsciiSet =
-    &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// A password or a token. Only this module can read it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,10 +78,7 @@ impl Debug for Secret {
 impl Secret {
     /// Returns the value if it is evidently no real secret, such as `test` or `dummy-key`.
     pub fn as_dummy(&self) -> Option<&str> {
-        let lower = self.0.to_ascii_lowercase();
-        let (first, kind) = lower.split_once(['-', '_']).unwrap_or((&lower, "key"));
-        let is_dummy = is_listed(DUMMIES, first) && is_listed("key secret token password", kind);
-        (is_dummy || lower.trim_start_matches("test").is_empty()).then_some(&self.0)
+        is_dummy(&self.0).then_some(&self.0)
     }
 
     /// Returns whether text that equals it is unlikely to be anything else.
@@ -96,16 +102,35 @@ impl Secret {
     }
 }
 
-/// Returns a value with and without the escapes of URLs and configuration files.
-fn spellings(value: &str) -> [String; 8] {
+fn is_dummy(value: &str) -> bool {
+    let lower = value.to_ascii_lowercase();
+    let (first, kind) = lower.split_once(['-', '_']).unwrap_or((&lower, "key"));
+    is_listed(DUMMIES, first) && is_listed("key secret token password", kind)
+        || lower.trim_start_matches("test").is_empty()
+}
+
+/// Returns a value in a form, in hexadecimal digits, and in Base64. That may encode it together
+/// with other bytes, so there is one text for each alignment, without the characters at its ends.
+fn encodings(value: &str) -> Vec<String> {
+    let mut all = vec![BASE64_STANDARD.encode(value)];
+    for offset in 0..3_usize {
+        let text = BASE64_STANDARD.encode([&"  "[..offset], value].concat());
+        all.push(text[(offset * 8).div_ceil(6)..(offset + value.len()) * 8 / 6].into());
+    }
+    all.extend(all.clone().iter().map(|text| text.replace('+', "-").replace('/', "_")));
+    all.push(data_encoding::HEXLOWER.encode(value.as_bytes()));
+    all.push(value.replace(' ', "+"));
+    all
+}
+
+/// Returns a value with and without the escapes of configuration files.
+fn spellings(value: &str) -> [String; 6] {
     let json = Value::from(value).to_string();
     let xml = value.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"");
     [
         value.into(),
         json[1..json.len() - 1].into(),
         serde_json::from_str(&format!("\"{value}\"")).unwrap_or_else(|_| value.replace('\\', "")),
-        utf8_percent_encode(value, RESERVED_IN_URL).to_string(),
-        utf8_percent_encode(value, NON_ALPHANUMERIC).to_string(),
         percent_decode_str(value).decode_utf8_lossy().into(),
         xml.replace("&apos;", "'").replace("&amp;", "&"),
         value.replace("''", "'"),
@@ -182,13 +207,50 @@ impl Redacted {
     }
 }
 
+/// A filter for the first three bytes of many texts, in any case. A log can have gigabytes.
+#[derive(Clone)]
+struct Prefixes([u32; 1 << 10]);
+
+impl Default for Prefixes {
+    fn default() -> Prefixes {
+        Prefixes([0; _])
+    }
+}
+
+impl Prefixes {
+    fn index(first: u8, second: u8) -> usize {
+        usize::from(first & 31) << 5 | usize::from(second & 31)
+    }
+
+    fn insert(&mut self, text: &str) {
+        if let [first, second, third, ..] = *text.as_bytes() {
+            self.0[Prefixes::index(first, second)] |= 1 << (third & 31);
+        }
+    }
+
+    /// Returns the bytes at which one of the texts may start.
+    fn starts_in(&self, text: &str) -> Vec<usize> {
+        let mut starts = Vec::new();
+        let mut rest = text.as_bytes();
+        // Iterators are several times slower where the code is optimized for size.
+        while let [first, next @ ..] = rest
+            && let [second, third, ..] = next
+        {
+            if self.0[Prefixes::index(*first, *second)] & 1 << (third & 31) != 0 {
+                starts.push(text.len() - rest.len());
+            }
+            rest = next;
+        }
+        starts
+    }
+}
+
 /// The values to hide. Sample records can add thousands, so a search does not try each.
 #[derive(Clone, Default)]
 pub struct Secrets {
     values: Arc<BTreeSet<String>>,
     lengths_by_prefix: Arc<BTreeMap<[u8; MIN_LENGTH], BTreeSet<usize>>>,
-    /// Has a bit for the first byte of each value, modulo 128. A log can have gigabytes.
-    first_bytes: u128,
+    prefixes: Arc<Prefixes>,
     /// Those with which the application may log in, including the ones too short to hide.
     passwords: Vec<Secret>,
 }
@@ -217,26 +279,20 @@ impl Secrets {
         }
     }
 
-    /// Also hides the start of each value before `...`, where a long field was cut.
-    pub fn with_cut_values(&self) -> Secrets {
-        let mut secrets = self.clone();
-        for value in &*self.values {
-            for (end, _) in value.char_indices().take(MAX_CUT_LENGTH).skip(MIN_LENGTH) {
-                secrets.insert(&format!("{}...", &value[..end]));
-            }
-        }
-        secrets
-    }
-
     fn insert(&mut self, value: &str) {
-        if let Some(prefix) = value.as_bytes().first_chunk()
-            && !is_public_value(value)
-            && !REPORT_WORDS.contains(&value)
+        if value.len() < MIN_LENGTH
+            || self.values.contains(value)
+            || is_public_value(value)
+            || REPORT_WORDS.contains(&value)
         {
+            return;
+        }
+        for text in encodings(value).into_iter().chain([value.into()]) {
+            let Some(prefix) = text.as_bytes().first_chunk() else { continue };
             let lengths = Arc::make_mut(&mut self.lengths_by_prefix).entry(*prefix).or_default();
-            lengths.insert(value.len());
-            self.first_bytes |= 1 << (prefix[0] % 128);
-            Arc::make_mut(&mut self.values).insert(value.into());
+            lengths.insert(text.len());
+            Arc::make_mut(&mut self.prefixes).insert(&text);
+            Arc::make_mut(&mut self.values).insert(text);
         }
     }
 
@@ -245,48 +301,22 @@ impl Secrets {
         Redacted(value)
     }
 
-    /// Returns the end of the longest secret that starts at a character.
+    /// Returns the end of the longest secret that starts at a byte, or of its start before a cut.
     fn end_of_match(&self, text: &str, start: usize) -> Option<usize> {
         let prefix = text.as_bytes()[start..].first_chunk::<MIN_LENGTH>()?;
         let mut ends = self.lengths_by_prefix.get(prefix)?.iter().map(|length| start + length);
-        ends.rfind(|&end| {
+        let whole = ends.rfind(|&end| {
             text.get(start..end).is_some_and(|value| self.values.contains(value))
                 && (end - start >= MIN_LENGTH_IN_WORD
                     || !(text[..start].ends_with(char::is_alphanumeric)
                         || text[end..].starts_with(char::is_alphanumeric)))
+        });
+        whole.or_else(|| {
+            let limit = text.floor_char_boundary(start + MAX_CUT_LENGTH + CUT.len());
+            let (part, _) = text.get(start..limit)?.split_once(CUT)?;
+            let next = self.values.range(part.to_owned()..).next()?;
+            (part.len() >= MIN_LENGTH_IN_WORD && next.starts_with(part))
+                .then_some(start + part.len())
         })
-    }
-}
-
-impl Redact for String {
-    fn hide(&mut self, secrets: &Secrets) {
-        let mut shown = String::new();
-        let mut copied = 0;
-        let mut rest = self.as_bytes();
-        while let [first, next @ ..] = rest {
-            rest = next;
-            if secrets.first_bytes & (1 << (*first % 128)) == 0 {
-                continue;
-            }
-            let start = self.len() - rest.len() - 1;
-            let Some(end) = secrets.end_of_match(self, start) else { continue };
-            if start >= copied {
-                shown.push_str(&self[copied..start]);
-                shown.push_str(HIDDEN);
-            }
-            copied = copied.max(end);
-        }
-        self.replace_range(..copied, &shown);
-    }
-}
-
-impl Redact for Value {
-    fn hide(&mut self, secrets: &Secrets) {
-        match self {
-            Value::String(text) => text.hide(secrets),
-            Value::Array(items) => items.iter_mut().for_each(|item| item.hide(secrets)),
-            Value::Object(members) => members.values_mut().for_each(|value| value.hide(secrets)),
-            Value::Null | Value::Bool(_) | Value::Number(_) => {}
-        }
     }
 }

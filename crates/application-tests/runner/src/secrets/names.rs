@@ -34,7 +34,7 @@ pub enum Sensitivity {
 }
 
 /// Returns the words of an identifier in lower case.
-fn words(name: &str) -> Vec<String> {
+pub fn words(name: &str) -> Vec<String> {
     split_name(name, |character| !character.is_alphabetic())
 }
 

@@ -25,6 +25,7 @@ fn secrets_are_found_in_the_usual_forms() {
         ("TOKEN_URL=http://{env:A}:b@{auth} a", "TOKEN_URL=http://{env:A}:***@{auth} a"),
         ("curl -d 'password=abc&to={auth}'", "curl -d 'password=***&to={auth}'"),
         ("STRIPE_KEY=abc DB_PW='{a}b' app", "STRIPE_KEY=*** DB_PW='***' app"),
+        ("A=ghp_madeUp0123456789 app 'Bearer made-up-1'", "A=*** app 'Bearer ***'"),
         ("mysql -pabc shop", "mysql -p*** shop"),
     ] {
         assert_eq!(hide(script), expected);

@@ -50,21 +50,25 @@ struct Assignment<'a> {
 }
 
 pub fn is_in_name(character: char) -> bool {
-    character.is_ascii_alphanumeric() || "._-".contains(character)
+    character.is_ascii_alphanumeric() || matches!(character, '.' | '_' | '-')
 }
 
-/// Returns the span of `value`, which is a slice of `text`.
-pub fn span(text: &str, label: &str, value: &str) -> Span {
-    let start = value.as_ptr().addr() - text.as_ptr().addr();
-    Span { label: label.into(), bytes: start..start + value.len() }
+/// Returns the bytes of `part`, which is a slice of `text`.
+pub fn range_in(text: &str, part: &str) -> Range<usize> {
+    let start = part.as_ptr().addr() - text.as_ptr().addr();
+    start..start + part.len()
 }
 
-fn until<'a>(text: &'a str, ends: &str) -> &'a str {
+fn span(text: &str, label: &str, value: &str) -> Span {
+    Span { label: label.into(), bytes: range_in(text, value) }
+}
+
+pub fn until<'a>(text: &'a str, ends: &str) -> &'a str {
     text.split(|character| ends.contains(character)).next().unwrap_or(text)
 }
 
 /// Returns the content of the string literal at the start of some text.
-pub fn quoted(text: &str) -> Option<&str> {
+fn quoted(text: &str) -> Option<&str> {
     let quote =
         ["\"\"\"", "'''", "\"", "'", "\\\""].into_iter().find(|mark| text.starts_with(mark))?;
     let content = &text[quote.len()..];
@@ -81,7 +85,7 @@ pub fn quoted(text: &str) -> Option<&str> {
 }
 
 /// Returns the parts of a value without quotation marks that fills a line or continues after it.
-fn line_values(rest: &str, indent: usize) -> Vec<&str> {
+pub fn line_values(rest: &str, indent: usize) -> Vec<&str> {
     let first = until(rest, "\r\n").trim_end();
     let is_block = first.starts_with(['|', '>']) && until(first, " ").len() <= "|2-".len();
     let mut values = Vec::new();
@@ -212,7 +216,7 @@ fn directive(text: &str, line: &str) -> Option<Span> {
 }
 
 /// Returns the password in `user:password@host`, where the `@` is at a byte.
-fn url_password(text: &str, at: usize, source: Source) -> Option<Span> {
+pub fn url_password(text: &str, at: usize, source: Source) -> Option<Span> {
     // A password may contain `@`, so only the last one before the host counts.
     let host = until(&text[at + 1..], " \t\r\n\"/?,");
     let word = text[..at].rsplit([' ', '\t', '\n', '"']).next()?;

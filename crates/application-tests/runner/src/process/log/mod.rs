@@ -18,7 +18,7 @@ use self::omitted::OmittedErrors;
 use super::{InputErrors, lock};
 use crate::history::ErrorCounts;
 use crate::logged_error::{application_error, count_error};
-use crate::secrets::{Redacted, Secrets};
+use crate::secrets::{LineRedactor, Redacted, Secrets};
 
 /// A log keeps its start, which shows the configuration, and its end, which shows the failure.
 const FIRST_LINES: usize = 200;
@@ -72,6 +72,7 @@ impl Log {
 
     pub(super) fn read(&self, from: impl Read, secrets: &Secrets) {
         let mut reader = Reader::new(BufReader::new(from), &self.clock);
+        let mut redactor = LineRedactor::default();
         while let Some(bytes) = reader.next_part() {
             if JAVA_NOTICES.iter().any(|notice| bytes.starts_with(notice)) {
                 continue;
@@ -79,7 +80,7 @@ impl Log {
             let text = String::from_utf8_lossy(&bytes);
             let start = plain(&text[..text.floor_char_boundary(MAX_LINE + SECRET_MARGIN)]);
             let is_long = start.len() > MAX_LINE;
-            let start = secrets.redact(start).shortened(MAX_LINE);
+            let start = redactor.redact(start, secrets).shortened(MAX_LINE);
             if bytes.len() == MAX_READ && !bytes.ends_with(b"\n") {
                 // The line may never end.
                 self.add(start.clone(), &start);
