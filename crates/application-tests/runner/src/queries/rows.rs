@@ -27,7 +27,7 @@ pub fn bad_rows(
             return "(hidden)".to_owned();
         }
         // A part of a secret would not be recognized.
-        let text = test.redact_document(&String::from_utf8_lossy(value));
+        let text = test.redact(&String::from_utf8_lossy(value));
         let end = text.floor_char_boundary(MAX_VALUE_BYTES);
         format!("{}{}", &text[..end], if end < text.len() { "..." } else { "" })
     };

@@ -619,7 +619,15 @@ impl Redact for Outcome {
         self.leads.iter_mut().for_each(|lead| lead.hide(secrets));
         self.facts.iter_mut().for_each(|fact| fact.text.hide(secrets));
         self.inputs.iter_mut().for_each(|origin| origin.hide(secrets));
-        self.finding.iter_mut().for_each(|finding| finding.diagnosis.fix.hide(secrets));
+        self.dependencies.iter_mut().chain(&mut self.entry).for_each(|text| text.hide(secrets));
+        if let Some(Finding { diagnosis, .. }) = &mut self.finding {
+            diagnosis.explanation.hide(secrets);
+            diagnosis.fix.hide(secrets);
+            if let Some(race) = &mut diagnosis.interleaving {
+                let requests = race.requests.iter_mut().map(|request| &mut request.text);
+                requests.chain(&mut race.handlers).for_each(|text| text.hide(secrets));
+            }
+        }
         self.totals.json.values_mut().for_each(|value| value.hide(secrets));
         self.totals.grid.hide(secrets);
     }

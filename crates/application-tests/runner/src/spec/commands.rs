@@ -153,18 +153,10 @@ fn printable(text: &str) -> String {
 }
 
 impl Test {
-    /// Hides the secrets of the commands and of the environment in some text.
+    /// Hides the secrets of the test in some text, and whatever has the form of one.
     #[must_use]
     pub fn redact(&self, text: &str) -> String {
         self.secrets.redact(text.to_owned()).into_inner()
-    }
-
-    /// Also hides what looks like a secret in the text itself, such as the password of a URL.
-    #[must_use]
-    pub fn redact_document(&self, text: &str) -> String {
-        let mut secrets = self.secrets.clone();
-        secrets.extend(secrets::in_document(text));
-        secrets.redact(text.to_owned()).into_inner()
     }
 
     /// Returns the options with `{env:SEEDLOG_SECRET_1}` and so on in place of their secrets.
