@@ -71,7 +71,6 @@ impl Tls {
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?;
-        clock.add_server(address.port());
         let forwarder = Forwarder {
             tls: self.clone(),
             clock: clock.clone(),
@@ -84,7 +83,7 @@ impl Tls {
         tokio::spawn(forwarder.accept(TcpListener::from_std(listener)?));
         drop(context);
         let (stop, stopped) = oneshot::channel();
-        thread::Builder::new().spawn(clock.track(move || runtime.block_on(stopped)))?;
+        thread::Builder::new().spawn(move || runtime.block_on(stopped))?;
         Ok(TlsRelay { address, handshakes, _stop: stop })
     }
 }

@@ -92,7 +92,7 @@ pub enum ServerClock {
 pub struct Proxy {
     address: SocketAddr,
     shared: Arc<Shared>,
-    acceptor: Option<JoinHandle<()>>,
+    listener: Option<JoinHandle<()>>,
 }
 
 struct Shared {
@@ -128,7 +128,6 @@ impl Proxy {
     ) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let address = listener.local_addr()?;
-        clock.add_server(address.port());
         let shared = Arc::new(Shared {
             framing,
             interceptor,
@@ -138,13 +137,18 @@ impl Proxy {
             stopped: AtomicBool::new(false),
         });
         let accepting = shared.clone();
-        let acceptor =
-            thread::Builder::new().spawn(clock.track(move || accepting.accept(&listener)))?;
-        Ok(Self { address, shared, acceptor: Some(acceptor) })
+        let thread = thread::Builder::new().spawn(move || accepting.accept(&listener))?;
+        Ok(Self { address, shared, listener: Some(thread) })
     }
 
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Returns a function that serves a connection which was accepted elsewhere.
+    pub fn acceptor(&self) -> impl Fn(TcpStream) + Send + Sync + use<> {
+        let shared = Arc::downgrade(&self.shared);
+        move |stream| _ = shared.upgrade().map(|shared| shared.admit(stream))
     }
 
     /// Closes all current connections. Their sessions still get the responses that are due.
@@ -171,9 +175,9 @@ impl Drop for Proxy {
         lock(&self.shared.links).iter().filter_map(Weak::upgrade).for_each(|link| link.close());
         // A connection ends the blocking `accept`.
         if let Ok(_connection) = TcpStream::connect(self.address)
-            && let Some(acceptor) = self.acceptor.take()
+            && let Some(listener) = self.listener.take()
         {
-            let _ = acceptor.join();
+            let _ = listener.join();
         }
     }
 }
@@ -181,22 +185,27 @@ impl Drop for Proxy {
 impl Shared {
     fn accept(self: Arc<Self>, listener: &TcpListener) {
         for stream in listener.incoming() {
-            let mut links = lock(&self.links);
             if self.stopped.load(Ordering::SeqCst) {
                 return;
-            }
-            let Ok(client) = stream.and_then(Socket::tcp) else {
-                drop(links);
+            } else if stream.and_then(|stream| self.admit(stream)).is_err() {
                 let _hold = self.clock.hold();
                 thread::sleep(ACCEPT_BACKOFF);
-                continue;
-            };
-            let link = Arc::new(Link::new(client, self.clock.clone(), self.has_outside_server));
-            links.retain(|link| link.strong_count() > 0);
-            links.push(Arc::downgrade(&link));
-            let shared = self.clone();
-            let _ = thread::Builder::new().spawn(self.clock.track(move || shared.serve(&link)));
+            }
         }
+    }
+
+    /// Starts a thread for a connection, unless the proxy was dropped.
+    fn admit(self: &Arc<Self>, stream: TcpStream) -> io::Result<()> {
+        let mut links = lock(&self.links);
+        if self.stopped.load(Ordering::SeqCst) {
+            return Ok(());
+        }
+        let client = Socket::tcp(stream)?;
+        let link = Arc::new(Link::new(client, self.clock.clone(), self.has_outside_server));
+        links.retain(|link| link.strong_count() > 0);
+        links.push(Arc::downgrade(&link));
+        let shared = self.clone();
+        thread::Builder::new().spawn(move || shared.serve(&link)).map(drop)
     }
 
     fn serve(&self, link: &Link) {

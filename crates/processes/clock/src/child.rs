@@ -3,7 +3,6 @@
 use std::io;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{self, ChildStdout, Command, ExitStatus};
-use std::sync::{Arc, OnceLock};
 
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
@@ -14,13 +13,11 @@ use nix::unistd::Pid;
 /// one with `CLONE_PARENT` and has exited. That is the only way into a new PID namespace.
 pub type FindSibling<'a> = &'a dyn Fn() -> Option<u32>;
 
-/// Like [`process::Child`], whose waits would take the events of a traced process from its tracer.
+/// Like [`process::Child`], but the program may run in a sibling of the process that was spawned.
 #[derive(Debug)]
 pub struct Child {
     inner: process::Child,
     sibling: Option<Sibling>,
-    /// Where the tracer puts the status, if the process is traced.
-    pub(crate) status: Option<Arc<OnceLock<ExitStatus>>>,
 }
 
 #[derive(Debug)]
@@ -52,18 +49,19 @@ const fn number_of(signal: Signal) -> i32 {
 
 impl From<process::Child> for Child {
     fn from(inner: process::Child) -> Child {
-        Child { inner, sibling: None, status: None }
+        Child { inner, sibling: None }
     }
 }
 
 impl Child {
-    pub(crate) fn start(command: &mut Command, find_sibling: FindSibling<'_>) -> io::Result<Child> {
+    /// Spawns a command that may run its program in a sibling.
+    pub fn start(command: &mut Command, find_sibling: FindSibling<'_>) -> io::Result<Child> {
         let spawned = command.spawn();
         let Some(id) = find_sibling() else { return spawned.map(Child::from) };
         let mut sibling = Sibling { id: Pid::from_raw(id.cast_signed()), status: None };
         let mut inner = spawned.inspect_err(|_| drop(sibling.reap(WaitPidFlag::empty())))?;
         inner.wait()?;
-        Ok(Child { inner, sibling: Some(sibling), status: None })
+        Ok(Child { inner, sibling: Some(sibling) })
     }
 
     #[must_use]
@@ -76,20 +74,16 @@ impl Child {
     }
 
     pub fn try_wait(&mut self) -> io::Result<Option<ExitStatus>> {
-        match (&self.status, &mut self.sibling) {
-            (Some(status), _) => Ok(status.get().copied()),
-            (None, Some(sibling)) => sibling.reap(WaitPidFlag::WNOHANG),
-            (None, None) => self.inner.try_wait(),
+        match &mut self.sibling {
+            Some(sibling) => sibling.reap(WaitPidFlag::WNOHANG),
+            None => self.inner.try_wait(),
         }
     }
 
     pub fn wait(&mut self) -> io::Result<ExitStatus> {
-        match (&self.status, &mut self.sibling) {
-            (Some(status), _) => Ok(*status.wait()),
-            (None, Some(sibling)) => {
-                Ok(sibling.reap(WaitPidFlag::empty())?.ok_or(Errno::ECHILD)?)
-            }
-            (None, None) => self.inner.wait(),
+        match &mut self.sibling {
+            Some(sibling) => Ok(sibling.reap(WaitPidFlag::empty())?.ok_or(Errno::ECHILD)?),
+            None => self.inner.wait(),
         }
     }
 
@@ -98,10 +92,6 @@ impl Child {
         if self.try_wait()?.is_some() {
             return Ok(());
         }
-        match kill(Pid::from_raw(self.id().cast_signed()), Signal::SIGKILL) {
-            // The tracer has reaped it, and has not stored its status yet.
-            Err(Errno::ESRCH) => Ok(()),
-            result => Ok(result?),
-        }
+        Ok(kill(Pid::from_raw(self.id().cast_signed()), Signal::SIGKILL)?)
     }
 }

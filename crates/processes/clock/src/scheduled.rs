@@ -4,14 +4,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use crate::Observer;
-
 static SCHEDULER: OnceLock<&'static dyn Scheduler> = OnceLock::new();
 
 /// Simulates the time of this process and of its descendants, including [`Instant::now`].
 pub trait Scheduler: Sync {
-    /// Describes the command that the calling thread starts next.
-    fn prepare_command(&self, is_server: bool, observer: Option<Arc<dyn Observer>>);
+    /// Declares that the command which the calling thread starts next is a server.
+    fn prepare_server(&self);
 
     /// Implements [`Clock::hold`](crate::Clock::hold), until the result is dropped.
     fn hold(&self) -> Arc<()>;

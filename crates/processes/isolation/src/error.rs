@@ -1,4 +1,4 @@
-//! Why a system has no private networks.
+//! Why a system has no namespaces for isolation.
 
 use std::io;
 
@@ -7,10 +7,10 @@ use std::io;
 pub enum Unavailable {
     #[error("isolation needs Linux on x86-64 or ARM64: use a Linux container or virtual machine")]
     Platform,
-    #[error("isolation needs Linux 5.6 or later with seccomp: use a newer kernel")]
+    #[error("isolation needs Linux 5.12 or later with seccomp: use a newer kernel")]
     Kernel,
     #[error(
-        "a seccomp profile, such as Docker's default, forbids isolation: start the container with \
+        "a seccomp profile, such as Docker's default, forbids namespaces: start the container with \
          `--security-opt seccomp=unconfined --security-opt apparmor=unconfined`"
     )]
     Seccomp,
@@ -21,11 +21,13 @@ pub enum Unavailable {
     )]
     AppArmorSetting,
     #[error(
-        "the AppArmor profile `{0}` forbids isolation: allow `userns` and `mount` in it, or start \
+        "the AppArmor profile `{0}` forbids namespaces: allow `userns` and `mount` in it, or start \
          the container with `--security-opt apparmor=unconfined`"
     )]
     AppArmorProfile(String),
-    #[error("the setting {name} prevents isolation: run `sudo sysctl {name}={needed}` on the host")]
+    #[error(
+        "the setting {name} prevents namespaces: run `sudo sysctl {name}={needed}` on the host"
+    )]
     Setting { name: &'static str, needed: u32 },
     #[error(
         "another program already intercepts the system calls of this one: run outside that \
@@ -37,7 +39,7 @@ pub enum Unavailable {
          `--security-opt systempaths=unconfined`"
     )]
     MaskedProc,
-    #[error("an image needs overlayfs: use Linux 5.11 or later, and run `sudo modprobe overlay`")]
+    #[error("overlayfs is not available: use Linux 5.12 or later, and run `sudo modprobe overlay`")]
     Overlay,
     #[error(
         "the file system of the temporary directory cannot hold a writable layer: set TMPDIR to a \

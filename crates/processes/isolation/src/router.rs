@@ -7,7 +7,6 @@ use std::path::Path;
 use std::time::Duration;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct Destination {
     /// The name that resolved to the address, in lower case. It is `localhost` for the loopback
     /// and unspecified addresses and for that of the network, and `None` for other literal ones.
@@ -49,10 +48,14 @@ impl Display for Destination {
     }
 }
 
-#[derive(Debug)]
-#[non_exhaustive]
+/// Gives a server its end of a connection.
+pub type Acceptor = Box<dyn FnOnce(TcpStream) + Send>;
+
 pub enum Route {
-    /// Relays to a server whose threads the clock tracks or traces.
+    /// Passes the connection to a server in this process, which is much cheaper than a relay. Only
+    /// [`Router::route`] can return this.
+    Accept(Acceptor),
+    /// Relays to a server that uses the clock of the network.
     Forward(TcpStream),
     /// Relays to any other server. No time is skipped while the connection is open.
     ForwardOutsideClock(TcpStream),
@@ -81,16 +84,27 @@ pub trait Router: Send + Sync {
     /// Decides again, given all bytes that the client has sent.
     fn inspect(&self, destination: &Destination, bytes: &[u8], progress: Progress) -> Route;
 
-    /// Decides on a Unix socket that no process of the network has bound. It may not exist.
-    fn allows_socket(&self, _path: &Path) -> bool {
-        false
-    }
+    /// Decides on a Unix socket that no command of the trial has bound. It may not exist. An
+    /// abstract name starts with `@`.
+    fn allows_socket(&self, path: &Path) -> bool;
+
+    /// Reports that a command binds a Unix socket.
+    fn bound_socket(&self, _path: &Path) {}
 
     /// Reports a UDP datagram that nothing has received.
-    fn dropped_datagram(&self, _destination: &Destination) {}
+    fn dropped_datagram(&self, destination: &Destination);
 
     /// Reports a DNS query for SRV records, which gets none.
     fn service_lookup(&self, _name: &str) {}
+
+    /// Reports that a command opens a file for writing, or renames one to this path.
+    fn writes_file(&self, _path: &Path) {}
+
+    /// Reports a change to a file that has failed only because of the isolation.
+    fn refused_change(&self, path: &Path);
+
+    /// Returns whether commands may send signals to a process.
+    fn allows_signal(&self, process: u32) -> bool;
 
     /// Reports that the network has failed a call or a connection for a reason of its own.
     fn failed(&self, error: io::Error);

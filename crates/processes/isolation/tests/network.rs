@@ -1,17 +1,21 @@
 //! Each test starts this program again in a network, where it runs the client half of that test.
+//! That happens with each method that the system has.
 #![expect(clippy::disallowed_methods, clippy::unwrap_used, reason = "it tests real processes")]
 
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream, ToSocketAddrs as _, UdpSocket};
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::os::unix::net::{UnixDatagram, UnixListener, UnixStream};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 use std::{env, fs, thread};
 
 use seedlog_clock::Clock;
-use seedlog_isolation::{Destination, Network, Progress, Route, Router, Unavailable};
+use seedlog_isolation::{
+    Destination, FileRules, Files, Method, Network, Progress, Route, Router, Support,
+};
 use socket2::SockRef;
 
 /// Is set in the client half, to an argument for it.
@@ -22,10 +26,10 @@ const RESET: u16 = 8081;
 const INSPECT: u16 = 8082;
 const GREET: u16 = 8083;
 const BACK_INSIDE: u16 = 8084;
+const ACCEPT: u16 = 8085;
 
 #[derive(Default)]
 struct Recorder {
-    clock: Clock,
     network: OnceLock<Weak<Network>>,
     events: Mutex<Vec<String>>,
 }
@@ -52,7 +56,7 @@ impl Recorder {
     fn forward(&self, server: fn(TcpStream)) -> Route {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        thread::spawn(self.clock.track(move || server(listener.accept().unwrap().0)));
+        thread::spawn(move || server(listener.accept().unwrap().0));
         Route::Forward(stream)
     }
 }
@@ -62,6 +66,7 @@ impl Router for Recorder {
         self.record(destination.to_string());
         match destination.port() {
             ECHO => self.forward(echo),
+            ACCEPT => Route::Accept(Box::new(|stream| drop(thread::spawn(|| echo(stream))))),
             RESET => self.forward(reset_after_request),
             INSPECT => Route::Inspect { timeout: None },
             GREET => Route::Inspect { timeout: Some(Duration::ZERO) },
@@ -91,59 +96,74 @@ impl Router for Recorder {
         self.record(format!("udp {destination}"));
     }
 
+    fn refused_change(&self, path: &Path) {
+        self.record(format!("change {}", path.file_name().unwrap().display()));
+    }
+
+    fn allows_signal(&self, _: u32) -> bool {
+        false
+    }
+
     fn failed(&self, error: io::Error) {
         self.record(error.to_string());
     }
 }
 
-fn run_with(clock: &Clock, argument: &str, expected: &[&str]) {
-    let router = Arc::new(Recorder { clock: clock.clone(), ..Recorder::default() });
-    let network = match Network::new(0, router.clone(), clock) {
-        Ok(network) => Arc::new(network),
-        Err(error) => return assert_is_forbidden(&error),
-    };
-    router.network.set(Arc::downgrade(&network)).unwrap();
-    let (output, writer) = io::pipe().unwrap();
-    let mut command = Command::new(env::current_exe().unwrap());
-    command.args(["--exact", thread::current().name().unwrap(), "--test-threads=1"]);
-    command.env(ARGUMENT, argument).stdout(writer);
-    network.isolate(&mut command).unwrap();
-    let mut child = clock.spawn(&mut command).unwrap();
-    drop(command);
-    while child.try_wait().unwrap().is_none() {
-        match clock.idle().and_then(|idle| idle.deadline) {
-            Some(deadline) => clock.skip_to(deadline),
-            None => thread::sleep(Duration::from_micros(100)),
+/// Returns a new directory for the current test.
+fn directory(name: &str) -> PathBuf {
+    let test = Path::new(env!("CARGO_TARGET_TMPDIR")).join(thread::current().name().unwrap());
+    let _ = fs::remove_dir_all(test.join(name));
+    fs::create_dir_all(test.join(name)).unwrap();
+    test.join(name).canonicalize().unwrap()
+}
+
+fn methods() -> Vec<Method> {
+    let mut methods = vec![Method::Interception];
+    match Support::detect(&directory("check")) {
+        Ok(Support { method, namespace_problem: None }) => methods.push(method),
+        Ok(Support { namespace_problem: Some(problem), .. }) => {
+            _ = writeln!(io::stderr(), "namespaces are skipped on this system: {problem}");
+        }
+        Err(problem) => {
+            _ = writeln!(io::stderr(), "skipped on this system: {problem}");
+            methods.clear();
         }
     }
-    assert!(child.wait().unwrap().success(), "{}", io::read_to_string(output).unwrap());
-    assert!(clock.unsupported().is_none() && clock.outside_servers().is_empty());
-    let mut events = router.events.lock().unwrap();
+    methods
+}
+
+/// Runs the client half in a directory of its own, and returns what the router has seen.
+fn run_with(method: Method, argument: &str, writable: &[PathBuf]) -> Vec<String> {
+    let own = directory("own");
+    let rules = FileRules {
+        layers: own.join("layers"),
+        created: own.join("created"),
+        own: vec![own.clone()],
+        writable: writable.to_vec(),
+        ..FileRules::default()
+    };
+    let files = Arc::new(Files::new(method, rules).unwrap());
+    let router = Arc::new(Recorder::default());
+    let network = Arc::new(Network::new(0, files, router.clone(), &Clock::real()).unwrap());
+    router.network.set(Arc::downgrade(&network)).unwrap();
+    let mut command = Command::new(env::current_exe().unwrap());
+    command.args(["--exact", thread::current().name().unwrap(), "--test-threads=1"]);
+    command.env(ARGUMENT, argument).current_dir(own);
+    network.isolate(&mut command, &[].into()).unwrap();
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{method:?}: {}", String::from_utf8_lossy(&output.stdout));
+    let mut events = router.events.lock().unwrap().clone();
     events.dedup();
-    assert_eq!(*events, expected);
+    events
 }
 
-fn simulated_clock() -> Option<Clock> {
-    let report = |reason: &_| _ = writeln!(io::stderr(), "skipped on this system: {reason}");
-    Clock::simulated().inspect_err(report).ok()
-}
-
-fn assert_is_forbidden(error: &Unavailable) {
-    _ = writeln!(io::stderr(), "skipped on this system: {error}");
-    assert_eq!(Network::check().unwrap_err().to_string(), error.to_string());
-    if let Unavailable::Other { action, error } = error {
-        let is_denied = error.kind() == ErrorKind::PermissionDenied;
-        assert!(is_denied || *action == "create a user namespace", "{action}: {error}");
-    }
-}
-
-/// Runs a client with each clock, and compares what the router has seen.
+/// Runs a client with each method, and compares what the router has seen.
 fn run(argument: &str, expected: &[&str], client: fn(&str)) {
     if let Ok(argument) = env::var(ARGUMENT) {
         return client(&argument);
     }
-    for clock in [Clock::real()].into_iter().chain(simulated_clock()) {
-        run_with(&clock, argument, expected);
+    for method in methods() {
+        assert_eq!(run_with(method, argument, &[]), expected, "{method:?}");
     }
 }
 
@@ -157,6 +177,13 @@ fn assert_is_reset_after_greeting(mut stream: TcpStream) {
     let mut received = Vec::new();
     assert_eq!(stream.read_to_end(&mut received).unwrap_err().kind(), ErrorKind::ConnectionReset);
     assert_eq!(received, b"hello");
+}
+
+fn connect_in_vain(address: &str) {
+    let blocking = TcpStream::connect(address);
+    assert_eq!(blocking.unwrap_err().kind(), ErrorKind::ConnectionRefused);
+    let polling = TcpStream::connect_timeout(&resolve(address), Duration::from_secs(60));
+    assert_eq!(polling.unwrap_err().kind(), ErrorKind::ConnectionRefused);
 }
 
 fn resolve(address: &str) -> SocketAddr {
@@ -175,15 +202,20 @@ fn names_and_addresses_are_routed_at_the_first_attempt() {
 }
 
 #[test]
+fn a_server_of_this_process_takes_a_connection() {
+    run("", &["db.test:8085"], |_| {
+        assert_echoes(&TcpStream::connect(("db.test", ACCEPT)).unwrap())
+    });
+}
+
+#[test]
 fn a_listener_outside_gets_no_connection() {
+    if env::var(ARGUMENT).is_ok() {
+        return run("", &[], connect_in_vain);
+    }
     let outside = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = outside.local_addr().unwrap();
-    run(&address.to_string(), &[&format!("localhost:{}", address.port())], |address| {
-        let blocking = TcpStream::connect(address);
-        assert_eq!(blocking.unwrap_err().kind(), ErrorKind::ConnectionRefused);
-        let polling = TcpStream::connect_timeout(&resolve(address), Duration::from_secs(60));
-        assert_eq!(polling.unwrap_err().kind(), ErrorKind::ConnectionRefused);
-    });
+    run(&address.to_string(), &[&format!("localhost:{}", address.port())], connect_in_vain);
     outside.set_nonblocking(true).unwrap();
     assert_eq!(outside.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
 }
@@ -196,7 +228,8 @@ fn a_process_listens_on_a_port_that_it_connects_to() {
         assert_echoes(&probe);
         assert_echoes(&TcpStream::connect(("payments.test", ECHO)).unwrap());
         let own = TcpStream::connect(("localhost", ECHO)).unwrap();
-        assert_eq!(listener.accept().unwrap().1, own.local_addr().unwrap());
+        assert_eq!(listener.accept().unwrap().1.port(), own.local_addr().unwrap().port());
+        assert_eq!(listener.local_addr().unwrap().port(), ECHO);
     });
 }
 
@@ -251,20 +284,24 @@ fn the_router_decides_by_the_first_bytes_or_their_absence() {
 
 #[test]
 fn only_own_unix_sockets_are_reachable() {
-    let directory = env::temp_dir().join(format!("seedlog-isolation-{}", std::process::id()));
-    fs::create_dir(&directory).unwrap();
-    let _stream = UnixListener::bind(directory.join("stream")).unwrap();
-    let _datagram = UnixDatagram::bind(directory.join("datagram")).unwrap();
-    run(directory.to_str().unwrap(), &["stream", "datagram", "absent"], |directory| {
-        env::set_current_dir(directory).unwrap();
-        assert_eq!(UnixStream::connect("stream").unwrap_err().kind(), ErrorKind::ConnectionRefused);
-        UnixDatagram::unbound().unwrap().send_to(b"", "datagram").unwrap_err();
-        assert_eq!(UnixStream::connect("absent").unwrap_err().kind(), ErrorKind::NotFound);
+    if let Ok(outside) = env::var(ARGUMENT) {
+        let failure = |name| UnixStream::connect(format!("{outside}/{name}")).unwrap_err().kind();
+        assert_eq!(failure("stream"), ErrorKind::ConnectionRefused);
+        UnixDatagram::unbound().unwrap().send_to(b"", format!("{outside}/datagram")).unwrap_err();
+        assert_eq!(failure("absent"), ErrorKind::NotFound);
+        symlink(format!("{outside}/stream"), "link").unwrap();
+        UnixStream::connect("link").unwrap_err();
         let _own = UnixListener::bind("my own").unwrap();
-        UnixStream::connect(format!("{directory}/my own")).unwrap();
-        fs::remove_file("my own").unwrap();
-    });
-    fs::remove_dir_all(directory).unwrap();
+        UnixStream::connect("my own").unwrap();
+        return;
+    }
+    // The path of a socket must be short.
+    let outside = env::temp_dir().join(format!("seedlog-isolation-{}", std::process::id()));
+    fs::create_dir(&outside).unwrap();
+    let _stream = UnixListener::bind(outside.join("stream")).unwrap();
+    let _datagram = UnixDatagram::bind(outside.join("datagram")).unwrap();
+    run(outside.to_str().unwrap(), &["stream", "datagram", "absent", "stream"], |_| {});
+    fs::remove_dir_all(outside).unwrap();
 }
 
 #[test]
@@ -278,14 +315,46 @@ fn udp_destinations_are_reported() {
 }
 
 #[test]
-fn time_is_skipped_with_an_open_connection_but_not_during_a_request() {
-    if env::var(ARGUMENT).is_err() {
-        return simulated_clock().iter().for_each(|clock| run_with(clock, "", &["db.test:8080"]));
+fn only_a_writable_path_keeps_its_changes() {
+    if let Ok(user) = env::var(ARGUMENT) {
+        symlink(format!("{user}/linked"), "link").unwrap();
+        let _ = fs::write("link", "changed");
+        let _ =
+            fs::hard_link(format!("{user}/linked"), "hard").and_then(|()| fs::write("hard", ""));
+        env::set_current_dir(user).unwrap();
+        let _ = fs::write("written", "changed");
+        let _ = fs::write("new", "changed");
+        let _ = fs::remove_file("removed");
+        let _ = fs::rename("renamed", "kept/renamed");
+        let _ = fs::set_permissions("written", fs::Permissions::from_mode(0o777));
+        return fs::write("kept/file", "changed").unwrap();
     }
-    for _ in 0..20 {
-        let stream = TcpStream::connect(("db.test", ECHO)).unwrap();
-        stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
-        thread::sleep(Duration::from_secs(3600));
-        assert_echoes(&stream);
+    for method in methods() {
+        let user = directory("user");
+        let names = ["linked", "removed", "renamed", "written"];
+        names.iter().for_each(|name| fs::write(user.join(name), "original").unwrap());
+        fs::create_dir(user.join("kept")).unwrap();
+        let events = run_with(method, user.to_str().unwrap(), &[user.join("kept")]);
+        for name in names {
+            assert_eq!(fs::read_to_string(user.join(name)).unwrap(), "original", "{method:?}");
+            let is_reported = events.contains(&format!("change {name}"));
+            assert_eq!(is_reported, method == Method::Interception, "{name}: {events:?}");
+        }
+        assert_eq!(user.join("written").metadata().unwrap().permissions().mode() & 0o111, 0);
+        assert!(!user.join("new").exists());
+        assert_eq!(fs::read_to_string(user.join("kept/file")).unwrap(), "changed");
     }
+}
+
+#[test]
+fn a_process_outside_gets_no_signal() {
+    if let Ok(id) = env::var(ARGUMENT) {
+        let output = Command::new("sh").args(["-c", &format!("kill -9 {id}")]).output().unwrap();
+        return assert!(!output.status.success());
+    }
+    let mut outside = Command::new("sleep").arg("60").spawn().unwrap();
+    run(&outside.id().to_string(), &[], |_| {});
+    let has_survived = outside.try_wait().unwrap().is_none();
+    let _ = outside.kill().and_then(|()| outside.wait());
+    assert!(has_survived);
 }

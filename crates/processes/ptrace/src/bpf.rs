@@ -25,6 +25,11 @@ pub fn stop() -> sock_filter {
     statement(BPF_RET, libc::SECCOMP_RET_TRACE)
 }
 
+/// Makes a call fail. With the error number 0, it succeeds without running.
+pub fn fail(error: i32) -> sock_filter {
+    statement(BPF_RET, libc::SECCOMP_RET_ERRNO | error.cast_unsigned())
+}
+
 #[derive(Default)]
 pub struct Program(pub Vec<sock_filter>);
 
@@ -62,5 +67,13 @@ impl Program {
             Ok(number) => self.when(BPF_JEQ, number, block),
             Err(_) => self,
         }
+    }
+
+    /// Ignores `prctl(PR_SET_DUMPABLE, 0)`, which would hide the memory and the descriptors of a
+    /// process from the one that handles its calls.
+    pub fn keep_dumpable(self) -> Program {
+        let option = libc::PR_SET_DUMPABLE.cast_unsigned();
+        let block = Program::default().then(load_low(0)).when(BPF_JEQ, option, &[fail(0)]);
+        self.on_call(libc::SYS_prctl, &block.then(allow()).0)
     }
 }

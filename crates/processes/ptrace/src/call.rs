@@ -1,7 +1,5 @@
 //! A system call of a traced thread.
 
-/// The kernel's own result for a call that starts again, unless a signal handler runs first.
-pub const ERESTARTNOHAND: i32 = 514;
 const ERESTARTSYS: i64 = 512;
 const ERESTART_RESTARTBLOCK: i64 = 516;
 
@@ -9,18 +7,6 @@ const ERESTART_RESTARTBLOCK: i64 = 516;
 pub struct Call {
     pub number: i64,
     pub arguments: [u64; 6],
-}
-
-/// What the tracer does with a call that is about to begin.
-pub enum Treatment {
-    Run,
-    /// The thread stops again when the call has a result.
-    RunAndStop,
-    /// The kernel does not run the call, which gets this result.
-    Return(i64),
-    /// The thread makes another call first.
-    Precede(Call),
-    Unsupported(&'static str),
 }
 
 /// Returns the result of a call that fails with this `errno`.
@@ -37,11 +23,5 @@ impl Call {
     pub fn int(&self, index: usize) -> i32 {
         let low = self.arguments[index] & u64::from(u32::MAX);
         u32::try_from(low).unwrap_or(0).cast_signed()
-    }
-
-    /// Returns whether it is an earlier call, or the kernel's continuation of it after a stop.
-    pub fn continues(&self, earlier: &Call) -> bool {
-        self.arguments == earlier.arguments
-            && (self.number == earlier.number || self.number == libc::SYS_restart_syscall)
     }
 }

@@ -1,12 +1,16 @@
 //! What `/proc` shows of a process or a thread.
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use super::call::Call;
+
+const PAGE_SIZE: u64 = 4_096;
 
 /// Returns a value of a file with lines such as `Tgid: 7`.
 pub fn field<T: FromStr>(path: &str, name: &str) -> io::Result<T> {
@@ -14,11 +18,6 @@ pub fn field<T: FromStr>(path: &str, name: &str) -> io::Result<T> {
     let text = String::from_utf8_lossy(&bytes);
     let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
     value.and_then(|value| value.trim().parse().ok()).ok_or(io::ErrorKind::InvalidData.into())
-}
-
-/// Returns how often a thread has gone to sleep.
-pub fn sleeps(thread: i32) -> Option<u64> {
-    field(&format!("/proc/{thread}/status"), "voluntary_ctxt_switches").ok()
 }
 
 fn is_in_set(thread: i32, set: &str, signal: i32) -> io::Result<bool> {
@@ -32,24 +31,10 @@ pub fn handles(thread: i32, signal: i32) -> io::Result<bool> {
     is_in_set(thread, "SigCgt", signal)
 }
 
-/// Returns whether a process discards a signal.
-pub fn ignores(thread: i32, signal: i32) -> io::Result<bool> {
-    match signal {
-        libc::SIGCHLD | libc::SIGURG | libc::SIGWINCH => Ok(!handles(thread, signal)?),
-        _ if is_init(thread) => Ok(!handles(thread, signal)?),
-        _ => is_in_set(thread, "SigIgn", signal),
-    }
-}
-
 /// Returns an ID from a line such as `NSpid`, as the thread's own PID namespace has it.
 fn inner_id(thread: i32, name: &str) -> Option<i32> {
     let ids: String = field(&format!("/proc/{thread}/status"), name).ok()?;
     ids.split_whitespace().next_back()?.parse().ok()
-}
-
-/// Returns whether a thread belongs to the first process of a PID namespace.
-pub fn is_init(thread: i32) -> bool {
-    inner_id(thread, "NStgid") == Some(1)
 }
 
 /// Returns the thread of a process that has some ID in its own PID namespace.
@@ -63,14 +48,6 @@ pub fn outer_thread(process: i32, inner: i32) -> Option<i32> {
 pub fn namespaces_differ(kind: &str, one: i32, other: i32) -> bool {
     let namespace = |process| fs::read_link(format!("/proc/{process}/ns/{kind}")).ok();
     namespace(one).zip(namespace(other)).is_some_and(|(one, other)| one != other)
-}
-
-/// Returns whether a thread is gone, or has released its memory.
-pub fn is_exiting(thread: i32) -> bool {
-    match fs::read(format!("/proc/{thread}/statm")) {
-        Ok(sizes) => sizes.starts_with(b"0 "),
-        Err(error) => matches!(error.raw_os_error(), Some(libc::ENOENT | libc::ESRCH)),
-    }
 }
 
 pub fn kernel_release() -> String {
@@ -145,7 +122,21 @@ fn parse_call(text: &[u8]) -> Option<Call> {
     Some(call)
 }
 
-/// The memory of a process. Writes also succeed on read-only pages, which become private.
+/// Reads a path from the memory of a process. It reads page by page, because the page after the
+/// end of the path may not be mapped.
+pub fn read_path(address: u64, read: impl Fn(u64, &mut [u8]) -> Option<()>) -> Option<PathBuf> {
+    let next_page = (address | (PAGE_SIZE - 1)).checked_add(1)?;
+    let mut bytes = vec![0; usize::try_from(next_page - address).ok()?];
+    read(address, &mut bytes)?;
+    if !bytes.contains(&0) {
+        let mut rest = vec![0; usize::try_from(PAGE_SIZE).ok()?];
+        read(next_page, &mut rest)?;
+        bytes.extend(rest);
+    }
+    Some(OsStr::from_bytes(bytes.split(|byte| *byte == 0).next()?).into())
+}
+
+/// The memory of a process. Whether read-only pages can be written depends on the kernel.
 pub struct Memory(File);
 
 impl Memory {

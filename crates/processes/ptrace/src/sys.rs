@@ -6,12 +6,9 @@
 
 use std::io;
 use std::mem::zeroed;
-use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd};
-use std::os::unix::process::CommandExt as _;
-use std::process::Command;
 use std::ptr::null_mut;
 
-use libc::{c_int, c_long, sock_filter, syscall};
+use libc::{c_int, c_long, syscall};
 
 /// A `struct itimerspec`: the seconds and nanoseconds of the interval, and those of the value.
 pub type TimerWords = [i64; 4];
@@ -21,57 +18,34 @@ pub fn check(result: impl Into<c_long>) -> io::Result<c_long> {
     if result == -1 { Err(io::Error::last_os_error()) } else { Ok(result) }
 }
 
-/// Makes a command stop at its start and at the calls of a filter. `prepare_counter` runs just
-/// before `execve`, and may only make system calls.
-pub fn trace_from_start(
-    command: &mut Command,
-    filter: &'static [sock_filter],
-    prepare_counter: fn() -> io::Result<()>,
-) {
-    let len = u16::try_from(filter.len()).expect("the filter is short");
-    let prepare = move || {
-        let program = libc::sock_fprog { len, filter: filter.as_ptr().cast_mut() };
-        let mode = libc::SECCOMP_SET_MODE_FILTER;
-        let flags = libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
-        unblock(libc::SIGTRAP);
-        ptrace(Request::TraceMe, 0, 0)?;
-        // SAFETY: The kernel only reads the program. The other arguments are numbers.
-        unsafe {
-            check(libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1_u64, 0_u64, 0_u64, 0_u64))?;
-            check(syscall(libc::SYS_seccomp, mode, flags, &raw const program))?;
-        }
-        prepare_counter()
-    };
-    // SAFETY: The closure runs after a fork. It makes system calls, and neither allocates nor
-    // locks.
-    unsafe { command.pre_exec(prepare) };
-}
-
 /// The requests of ptrace(2) that take no pointer.
 #[derive(Clone, Copy)]
 pub enum Request {
-    TraceMe,
     Detach,
     Seize,
     Continue,
     ContinueToExit,
-    Listen,
     Interrupt,
 }
 
 /// `data` is a signal, or the options of [`Request::Seize`].
 pub fn ptrace(request: Request, thread: i32, data: c_int) -> io::Result<()> {
     let request = match request {
-        Request::TraceMe => libc::PTRACE_TRACEME,
         Request::Detach => libc::PTRACE_DETACH,
         Request::Seize => libc::PTRACE_SEIZE,
         Request::Continue => libc::PTRACE_CONT,
         Request::ContinueToExit => libc::PTRACE_SYSCALL,
-        Request::Listen => libc::PTRACE_LISTEN,
         Request::Interrupt => libc::PTRACE_INTERRUPT,
     };
     // SAFETY: These requests access no memory of this process.
     check(unsafe { libc::ptrace(request, thread, 0_u64, c_long::from(data)) }).map(drop)
+}
+
+/// Writes a word to the memory of a stopped tracee. Unlike `/proc/PID/mem`, this request can write
+/// read-only pages on every kernel.
+pub fn poke(thread: i32, address: u64, word: u64) -> io::Result<()> {
+    // SAFETY: The request accesses no memory of this process.
+    check(unsafe { libc::ptrace(libc::PTRACE_POKEDATA, thread, address, word) }).map(drop)
 }
 
 /// Returns the `si_code` of the signal that a thread is about to get.
@@ -136,41 +110,6 @@ pub fn queue_signal(process: i32, thread: Option<i32>, info: &[i32; 32]) {
             None => syscall(libc::SYS_rt_sigqueueinfo, process, signal, info),
         };
     }
-}
-
-/// Reads a clock in nanoseconds.
-pub fn read_clock(clock: c_int) -> io::Result<i64> {
-    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // SAFETY: The call writes exactly this type.
-    check(unsafe { libc::clock_gettime(clock, &raw mut time) })?;
-    Ok(time.tv_sec * 1_000_000_000 + time.tv_nsec)
-}
-
-/// Duplicates a file descriptor of a traced process.
-pub fn duplicate(process: i32, descriptor: i32) -> io::Result<OwnedFd> {
-    let number = |result: c_long| i32::try_from(check(result)?).map_err(io::Error::other);
-    // SAFETY: The arguments are numbers, and each call returns a descriptor without an owner.
-    unsafe {
-        let process = OwnedFd::from_raw_fd(number(syscall(libc::SYS_pidfd_open, process, 0))?);
-        let copy = number(syscall(libc::SYS_pidfd_getfd, process.as_raw_fd(), descriptor, 0))?;
-        Ok(OwnedFd::from_raw_fd(copy))
-    }
-}
-
-pub fn get_timerfd(timer: &OwnedFd) -> io::Result<TimerWords> {
-    let mut words = TimerWords::default();
-    // SAFETY: The call writes four words.
-    check(unsafe { syscall(libc::SYS_timerfd_gettime, timer.as_raw_fd(), &raw mut words) })?;
-    Ok(words)
-}
-
-/// Sets a timer to an absolute time.
-pub fn set_timerfd(timer: &OwnedFd, words: TimerWords) -> io::Result<()> {
-    let timer = timer.as_raw_fd();
-    let flags = libc::TFD_TIMER_ABSTIME;
-    // SAFETY: The call reads four words, and writes nothing for a null pointer.
-    check(unsafe { syscall(libc::SYS_timerfd_settime, timer, flags, &raw const words, 0_u64) })
-        .map(drop)
 }
 
 fn unblock(signal: c_int) {

@@ -1,8 +1,8 @@
 //! Times in nanoseconds, and their forms in the kernel's interface.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use super::sys::{self, TimerWords};
+use super::sys::TimerWords;
 
 /// A duration, or a time on the monotonic clock unless another is named.
 pub type Nanos = i64;
@@ -19,33 +19,12 @@ pub fn to_duration(time: Nanos) -> Duration {
     Duration::from_nanos(time.max(0).cast_unsigned())
 }
 
-/// Converts a time that is not in the real past.
-pub fn to_instant(time: Nanos) -> Instant {
-    let ahead = to_duration(time - read(libc::CLOCK_MONOTONIC));
-    Instant::now() + ahead
-}
-
 pub fn from_duration(duration: Duration) -> Nanos {
     Nanos::try_from(duration.as_nanos()).unwrap_or(NEVER).min(NEVER)
 }
 
 pub fn is_simulated(clock: i32) -> bool {
     (0..32).contains(&clock) && SIMULATED_CLOCKS >> clock & 1 == 1
-}
-
-/// Reads a real clock. That of a process that has exited is zero.
-pub fn read(clock: i32) -> Nanos {
-    sys::read_clock(clock).unwrap_or(0)
-}
-
-/// Converts a time of another clock to the monotonic one. All have the same offset.
-pub fn to_monotonic(clock: i32, time: Nanos) -> Nanos {
-    if clock == libc::CLOCK_MONOTONIC {
-        return time;
-    }
-    // In this order, the result is never early.
-    let remaining = time - read(clock);
-    read(libc::CLOCK_MONOTONIC) + remaining
 }
 
 /// A struct of two words: seconds and a fraction.

@@ -6,6 +6,7 @@
 use std::{fs, io};
 
 use super::procfs::Memory;
+use super::sys::poke;
 
 /// The size of the stub, which is the code that replaces the functions.
 pub const STUB_SIZE: usize = 256;
@@ -103,20 +104,25 @@ impl Image {
         None
     }
 
+    /// Fills up the last word with the bytes that are there already.
+    fn change(&self, position: u64, code: &[u8]) -> Option<Change> {
+        let mut words = vec![[0; 8]; code.len().div_ceil(8)];
+        self.memory.read(self.base + position, words.as_flattened_mut())?;
+        words.as_flattened_mut()[..code.len()].copy_from_slice(code);
+        Some(Change { position, words: words.into_iter().map(u64::from_ne_bytes).collect() })
+    }
+
     fn patch(&self, code: &[u8], required: &[Function], optional: &[Function]) -> Option<Patch> {
         let size = self.section(self.section_count()?)?.next_multiple_of(PAGE_SIZE);
         let stub = size.checked_sub(u64::try_from(STUB_SIZE).ok()?)?;
         if stub < self.end_of_segments()? {
             return None;
         }
-        // A child of vfork shares the data of its parent, so the stub must not reset that.
-        let code = code[..usize::try_from(STUB_DATA).ok()?].to_vec();
-        let mut changes = vec![Change { position: stub, bytes: code }];
+        let mut changes = vec![self.change(stub, &code[..usize::try_from(STUB_DATA).ok()?])?];
         let present = optional.iter().filter(|function| self.function(function.name).is_some());
         for Function { name, replacement } in required.iter().chain(present) {
             let position = self.function(name)?;
-            let bytes = jump(position, stub + replacement)?;
-            changes.push(Change { position, bytes });
+            changes.push(self.change(position, &jump(position, stub + replacement)?)?);
         }
         Some(Patch { changes, stub })
     }
@@ -124,7 +130,7 @@ impl Image {
 
 struct Change {
     position: u64,
-    bytes: Vec<u8>,
+    words: Vec<u64>,
 }
 
 pub struct Patch {
@@ -137,7 +143,13 @@ pub struct Patch {
 pub struct Patched {
     pub base: u64,
     pub stub: u64,
-    pub data: u64,
+}
+
+impl Patched {
+    /// Sets the data of the stub in a stopped tracee.
+    pub fn set_data(&self, thread: i32, data: u64) -> io::Result<()> {
+        poke(thread, self.stub + STUB_DATA, data)
+    }
 }
 
 impl Patch {
@@ -154,13 +166,15 @@ impl Patch {
 
     pub fn locate(&self, process: i32) -> io::Result<Patched> {
         let base = auxiliary_value(process, libc::AT_SYSINFO_EHDR)?;
-        let stub = base + self.stub;
-        Ok(Patched { base, stub, data: stub + STUB_DATA })
+        Ok(Patched { base, stub: base + self.stub })
     }
 
-    pub fn apply(&self, vdso: &Patched, memory: &Memory) -> io::Result<()> {
-        for Change { position, bytes } in &self.changes {
-            memory.write(vdso.base + position, bytes)?;
+    /// Writes the code to a stopped tracee.
+    pub fn apply(&self, thread: i32, vdso: &Patched) -> io::Result<()> {
+        for Change { position, words } in &self.changes {
+            for (address, word) in (vdso.base + position..).step_by(8).zip(words) {
+                poke(thread, address, *word)?;
+            }
         }
         Ok(())
     }

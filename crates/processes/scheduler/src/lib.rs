@@ -27,6 +27,8 @@ pub mod random;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 pub use fork_lock::ForkBlocker;
@@ -107,10 +109,19 @@ pub struct Usage {
     pub real_time: Duration,
 }
 
-#[derive(Debug, Deserialize, Serialize, thiserror::Error)]
+#[derive(Clone, Debug, Deserialize, Serialize, thiserror::Error)]
 pub enum Error {
-    #[error("the scheduler needs Linux on x86-64 or ARM64")]
+    #[error("the simulated clock needs Linux on x86-64 or ARM64")]
     Platform,
+    #[error("this system does not permit tracing a child process with ptrace and seccomp ({0})")]
+    Tracing(String),
+    #[error("the clock functions of this kernel (the vDSO) cannot be replaced")]
+    Vdso,
+    #[error(
+        "Linux {kernel} cannot trap reads of the processor's counter; on ARM64, the simulated \
+         clock needs Linux 6.12 or newer"
+    )]
+    Counter { kernel: String },
     #[error("cannot set up namespaces: {0}")]
     Namespaces(String),
     #[error("{0}")]
@@ -125,4 +136,20 @@ impl From<io::Error> for Error {
     fn from(error: io::Error) -> Error {
         Error::System(error.to_string())
     }
+}
+
+/// Runs a shell under the scheduler, once, to learn whether this system allows that.
+pub fn check() -> Result<(), Error> {
+    static RESULT: OnceLock<Result<(), Error>> = OnceLock::new();
+    if let Some(result) = RESULT.get() {
+        return result.clone();
+    }
+    let run_shell = |_| {
+        let status = Command::new("/bin/sh").args(["-c", ":"]).stderr(Stdio::null()).status();
+        if !status.is_ok_and(|status| status.success()) {
+            std::process::abort();
+        }
+    };
+    let result = ForkBlocker::allow_forks(|| start(&Settings::default(), &run_shell)?.wait());
+    RESULT.get_or_init(|| result).clone()
 }

@@ -16,6 +16,9 @@ int main(int count, char **values) {
         DENY(SYS_unshare),
         DENY(SYS_personality),
         DENY(SYS_pidfd_getfd),
+#ifdef WITHOUT_SECCOMP
+        DENY(SYS_seccomp),
+#endif
         BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW),
     };
     struct sock_fprog program = {sizeof filter / sizeof *filter, filter};

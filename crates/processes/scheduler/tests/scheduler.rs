@@ -1,4 +1,4 @@
-//! Runs the cases of `threads.c`, those of the clock's `waits.c`, and some shell commands.
+//! Runs the cases of `threads.c`, those of `waits.c`, and some shell commands.
 #![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 #![expect(clippy::unwrap_used, reason = "these are tests")]
 #![expect(clippy::disallowed_methods, reason = "it runs real processes")]
@@ -12,7 +12,7 @@ use std::sync::{LazyLock, Mutex, MutexGuard};
 use std::time::Duration;
 use std::{env, thread};
 
-use seedlog_clock::{Clock, Unavailable, lock};
+use seedlog_clock::{Clock, lock};
 use seedlog_scheduler::{Activity, Controller, Disturbance, Error, Settings, Usage, start};
 use serde::{Deserialize, Serialize};
 
@@ -35,9 +35,9 @@ fn begin() -> Option<MutexGuard<'static, ()>> {
     LazyLock::force(&PROGRAMS);
     // The thread of the last test ends meanwhile, and that of the next one starts.
     thread::sleep(Duration::from_millis(100));
-    match Clock::simulated() {
-        Ok(_) => return Some(guard),
-        Err(reason @ Unavailable::Counter { .. }) => {
+    match seedlog_scheduler::check() {
+        Ok(()) => return Some(guard),
+        Err(reason @ Error::Counter { .. }) => {
             _ = writeln!(io::stderr(), "skipped on this system: {reason}")
         }
         Err(reason) => _ = writeln!(io::stderr(), "skipped: {reason}"),
@@ -64,7 +64,7 @@ impl Run {
 }
 
 fn drive(controller: &Controller, script: &str) -> Run {
-    let clock = Clock::simulated().unwrap();
+    let clock = Clock::current();
     let mut command = Command::new("/bin/sh");
     command.args(["-c", script]).current_dir(&*PROGRAMS).stdout(Stdio::piped());
     let mut child = clock.spawn(&mut command).unwrap();
@@ -120,6 +120,9 @@ fn every_kind_of_wait_takes_its_simulated_time() {
     for name in ["bulk", "signal_file", "file_lock", "first_thread_exits", "clock_loop"] {
         check(1, &format!("./threads {name}"));
     }
+    for name in ["waiting_reads", "undumpable"] {
+        check(1, &format!("./threads {name}"));
+    }
     check(0, "./bare");
 }
 
@@ -127,6 +130,19 @@ fn every_kind_of_wait_takes_its_simulated_time() {
 fn a_directory_has_the_time_of_its_last_change() {
     let Some(_guard) = begin() else { return };
     check(0, "./threads directory_times");
+}
+
+#[test]
+fn every_way_to_change_a_file_sets_its_time() {
+    let Some(_guard) = begin() else { return };
+    check(0, "./threads file_times");
+}
+
+#[test]
+fn a_read_at_an_offset_gets_the_random_bytes_of_the_seed() {
+    let Some(_guard) = begin() else { return };
+    let outputs = [0, 0, 2].map(|seed| run(seed, "./threads positioned_entropy").output);
+    assert!(outputs[0] == outputs[1] && outputs[0] != outputs[2], "{outputs:?}");
 }
 
 #[test]
@@ -200,7 +216,7 @@ fn the_waiting_loop_of_a_server_takes_a_fixed_time() {
     let Some(_guard) = begin() else { return };
     let durations = [0; 2].map(|_| {
         let running = start(&settings(0), &|controller| {
-            let clock = Clock::simulated().unwrap();
+            let clock = Clock::current();
             let started = clock.now();
             clock
                 .spawn_server(Command::new(PROGRAMS.join("threads")).arg("spin"))

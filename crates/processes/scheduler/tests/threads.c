@@ -14,9 +14,11 @@
 #include <sys/auxv.h>
 #include <sys/file.h>
 #include <sys/msg.h>
+#include <sys/prctl.h>
 #include <sys/random.h>
 #include <sys/signalfd.h>
 #include <sys/stat.h>
+#include <sys/uio.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -177,6 +179,48 @@ static void unused_pipe(void) {
     assert(open("pipe", O_RDONLY) >= 0 && unlink("pipe") == 0 && rmdir(directory) == 0);
 }
 
+/* Returns a socket on which one byte arrives every hour. */
+static int slow_socket(int bytes) {
+    int ends[2];
+    assert(socketpair(AF_UNIX, SOCK_STREAM, 0, ends) == 0);
+    if (fork() == 0) {
+        while (bytes--) assert(sleep(3600) == 0 && write(ends[1], "x", 1) == 1);
+        _exit(0);
+    }
+    return ends[0];
+}
+
+static void waiting_reads(void) {
+    char bytes[2];
+    int ends[2];
+    struct iovec buffer = {bytes, sizeof bytes};
+    struct msghdr message = {.msg_iov = &buffer, .msg_iovlen = 1};
+    assert(pipe(ends) == 0 && splice(slow_socket(1), NULL, ends[1], NULL, 1, 0) == 1);
+    assert(preadv2(slow_socket(1), &buffer, 1, -1, 0) == 1);
+    assert(recvmsg(slow_socket(2), &message, MSG_WAITALL) == 2);
+}
+
+static void undumpable(void) {
+    int ends[2];
+    assert(prctl(PR_SET_DUMPABLE, 0) == 0 && pipe(ends) == 0 && write(ends[1], "x", 1) == 1);
+}
+
+static void file_times(void) {
+    char path[] = "/tmp/times-XXXXXX";
+    int file = mkstemp(path);
+    struct iovec buffer = {"x", 1};
+    assert(sleep(2) == 0 && ftruncate(file, 1) == 0 && age_in_millis(path) < 100);
+    assert(sleep(2) == 0 && pwritev(file, &buffer, 1, 0) == 1 && age_in_millis(path) < 100);
+    assert(sleep(2) == 0 && truncate(path, 2) == 0 && age_in_millis(path) < 100);
+    assert(unlink(path) == 0);
+}
+
+static void positioned_entropy(void) {
+    unsigned long number;
+    assert(pread(open("/dev/urandom", O_RDONLY), &number, sizeof number, 8) == sizeof number);
+    printf("%lu\n", number);
+}
+
 #define CASE(name) if (strcmp(values[1], #name) == 0) return name(), 0
 
 int main(int count, char **values) {
@@ -192,5 +236,9 @@ int main(int count, char **values) {
     CASE(contended_lock);
     CASE(unused_pipe);
     CASE(unknown_call);
+    CASE(waiting_reads);
+    CASE(undumpable);
+    CASE(file_times);
+    CASE(positioned_entropy);
     return 2;
 }

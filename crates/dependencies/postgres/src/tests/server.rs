@@ -2,9 +2,9 @@
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use seedlog_clock::Clock;
+use seedlog_scheduler::Settings;
 
 use crate::client::{Client, Login};
 use crate::load::explain;
@@ -130,25 +130,25 @@ fn check_any_login(scope: &Scope, database: &Database) {
 }
 
 fn check_simulated_clock(server: &Server) {
-    let Ok(clock) = Clock::simulated() else { return };
+    if seedlog_scheduler::check().is_ok() {
+        let start_time = std::time::UNIX_EPOCH.elapsed().unwrap();
+        let settings = Settings { start_time, copy_number: 1_000, ..Settings::default() };
+        let running = seedlog_scheduler::start(&settings, &|_| check_scheduled_copy(server));
+        running.unwrap().wait().unwrap();
+    }
+}
+
+fn check_scheduled_copy(server: &Server) {
+    let clock = Clock::current();
     let mut database = server.copy_on(&clock).unwrap();
     let mut client = database.run.connect(database.name()).unwrap();
-    let sql = "RESET ALL; CREATE TABLE lease AS SELECT now() + '1h' AS until; SHOW TimeZone";
+    let sql = "RESET ALL; CREATE TABLE lease AS SELECT now() + '20s' AS until; SHOW TimeZone";
     assert_eq!(client.query_one(sql).unwrap().text(0), "Asia/Tokyo");
     client.query("CREATE DATABASE other").unwrap();
-    client.query("SET statement_timeout = '1h'").unwrap();
-    let sleeper = std::thread::spawn(clock.track(move || {
-        assert_eq!(client.query("SELECT pg_sleep(86400)").err().unwrap().code(), Some("57014"));
-        client.query("DELETE FROM lease WHERE until <= now()").unwrap();
-    }));
-    while !sleeper.is_finished() {
-        if clock.idle().is_some() {
-            clock.skip_to(clock.now() + Duration::from_secs(1_000));
-        }
-        std::thread::sleep(Duration::from_millis(1));
-    }
-    assert!(clock.unsupported().is_none(), "{:?}", clock.unsupported());
-    sleeper.join().unwrap();
+    client.query("SET statement_timeout = '20s'").unwrap();
+    assert_eq!(client.query("SELECT pg_sleep(86400)").err().unwrap().code(), Some("57014"));
+    client.query("DELETE FROM lease WHERE until <= now()").unwrap();
+    drop(client);
     assert_eq!(database.read(), Ok(Some(Vec::new())));
     check_any_login(&server.scope_on(&database, &clock), &database);
     check_crash(&mut database);

@@ -50,7 +50,7 @@ pub fn serve(
         link.client.shutdown(Shutdown::Write);
     };
     thread::scope(|scope| {
-        thread::Builder::new().spawn_scoped(scope, link.clock.track(relay_responses))?;
+        thread::Builder::new().spawn_scoped(scope, relay_responses)?;
         for (index, bytes) in std::iter::from_fn(|| read_request(link)).enumerate() {
             link.note_traffic();
             server.stop_awaiting_greeting();

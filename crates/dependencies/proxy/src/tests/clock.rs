@@ -1,28 +1,52 @@
+use seedlog_clock::Scheduler;
+
 use super::*;
 
-fn is_idle_within(clock: &Clock, checks: usize) -> bool {
+/// Counts the holds of a clock.
+#[derive(Default)]
+struct Holds(Arc<()>);
+
+impl Scheduler for Holds {
+    fn prepare_server(&self) {}
+
+    fn hold(&self) -> Arc<()> {
+        self.0.clone()
+    }
+
+    fn await_server(&self) -> Arc<()> {
+        Arc::default()
+    }
+
+    fn skip_to(&self, _: std::time::Instant) {}
+
+    fn copy_number(&self) -> usize {
+        0
+    }
+}
+
+fn is_idle_within(holds: &Holds, checks: usize) -> bool {
     (0..checks).any(|_| {
         std::thread::sleep(Duration::from_millis(1));
-        clock.idle().is_some()
+        Arc::strong_count(&holds.0) == 1
     })
 }
 
 /// Checks that the clock is held from the forwarding of a request to the last part of its response.
 fn check_exchange(upstream: impl FnOnce(Address) -> Upstream, request: &str, response: [&str; 2]) {
-    let Ok(clock) = Clock::simulated() else { return };
-    let test = Fixture::on_clock(upstream, &clock);
+    let holds: &Holds = Box::leak(Box::default());
+    let test = Fixture::on_clock(upstream, &Clock::of(holds));
     test.client.send(request);
     test.event();
-    assert!(is_idle_within(&clock, 20_000), "a delayed request holds the clock");
+    assert!(is_idle_within(holds, 20_000), "a delayed request holds the clock");
     test.decisions.send(Decision::Forward).unwrap();
     test.decisions.send(Decision::Forward).unwrap();
     let server = test.accept();
     server.take(1);
     for part in response {
-        assert!(!is_idle_within(&clock, 10), "the clock is idle before {part:?}");
+        assert!(!is_idle_within(holds, 10), "the clock is idle before {part:?}");
         server.send(part);
     }
-    assert!(is_idle_within(&clock, 20_000));
+    assert!(is_idle_within(holds, 20_000));
 }
 
 #[test]

@@ -1,42 +1,54 @@
 //! What the threads of a network share.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, PipeReader};
-use std::sync::Arc;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
 use libc::{POLLIN, pollfd};
 use seedlog_clock::Clock;
 
+use super::files::Files;
 use super::gateway::Gateway;
+use super::listeners::Listeners;
+use super::loopback::Loopback;
 use super::names::Names;
-use super::sockets::Sockets;
 use super::sys;
 use crate::Router;
 
 pub struct Context {
     pub router: Arc<dyn Router>,
+    pub files: Arc<Files>,
     pub clock: Clock,
     pub names: Names,
     pub gateway: Gateway,
-    pub sockets: Sockets,
+    pub listeners: Listeners,
+    /// It exists exactly if the network has no namespace.
+    pub loopback: Option<Loopback>,
+    /// The address to which each socket was asked to connect, by a name such as `socket:[8712]`.
+    pub peers: Mutex<BTreeMap<PathBuf, SocketAddr>>,
+    /// The abstract names of the Unix sockets that its processes have bound.
+    pub abstract_names: Mutex<BTreeSet<PathBuf>>,
     /// Is at its end once the network is dropped.
     pub stopped: PipeReader,
 }
 
 impl Context {
-    /// Starts a thread that the clock tracks. The router learns of its failure.
+    /// Starts a thread. The router learns of its failure.
     pub fn spawn(
         self: &Arc<Self>,
         work: impl FnOnce(&Arc<Context>) -> io::Result<()> + Send + 'static,
     ) -> io::Result<()> {
         let context = self.clone();
-        let tracked = self.clock.track(move || {
+        let work = move || {
             if let Err(error) = work(&context) {
                 context.router.failed(error);
             }
-        });
-        thread::Builder::new().name("isolation".into()).spawn(tracked).map(drop)
+        };
+        thread::Builder::new().name("isolation".into()).spawn(work).map(drop)
     }
 
     /// Returns the events of each descriptor. Returns `None` if there are none and the network was

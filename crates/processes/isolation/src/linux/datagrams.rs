@@ -1,16 +1,18 @@
-//! Serves DNS, and learns from ICMP errors where other UDP datagrams were sent.
+//! Serves DNS, and learns where other UDP datagrams were sent.
 
 use std::io::{self, Read as _};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 
 use libc::POLLIN;
+use seedlog_clock::lock;
 use socket2::{Domain, Protocol, Socket, Type};
 
 use super::context::Context;
 use super::dns::Query;
+use super::loopback::Loopback;
 use super::sys;
 
-const DNS_PORT: u16 = 53;
+pub const DNS_PORT: u16 = 53;
 const MAX_PACKET: usize = 1500;
 const ICMP_HEADER_SIZE: usize = 8;
 /// The type and the code of "port unreachable".
@@ -19,8 +21,10 @@ const UNREACHABLE_V6: [u8; 2] = [1, 4];
 
 pub struct Datagrams {
     dns: UdpSocket,
-    /// For IPv4 and IPv6, if the system allows raw sockets.
+    /// In a namespace, these get the ICMP errors of IPv4 and IPv6, if the system allows that.
     icmp: [Option<Socket>; 2],
+    /// Without one, sockets are connected to this one instead of another server.
+    sink: Option<UdpSocket>,
 }
 
 fn ipv4_payload(packet: &[u8]) -> Option<&[u8]> {
@@ -57,15 +61,33 @@ fn report_error(context: &Context, mut icmp: &Socket) {
     }
 }
 
+fn report_datagram(context: &Context, sink: &UdpSocket) -> Option<()> {
+    let (_, sender) = sink.recv_from(&mut [0]).ok()?;
+    let socket = context.loopback.as_ref()?.datagram_socket_at(sender.port())?;
+    let address = *lock(&context.peers).get(&socket)?;
+    context.router.dropped_datagram(&context.names.destination(address));
+    Some(())
+}
+
+fn bind(port: u16) -> io::Result<UdpSocket> {
+    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, port))?;
+    socket.set_nonblocking(true).map(|()| socket)
+}
+
 impl Datagrams {
-    pub fn open() -> io::Result<Datagrams> {
-        let dns = UdpSocket::bind((Ipv4Addr::LOCALHOST, DNS_PORT))?;
-        dns.set_nonblocking(true)?;
+    pub fn on_loopback() -> io::Result<(Datagrams, Loopback)> {
+        let dns = bind(0)?;
+        let sink = bind(0)?;
+        let loopback = Loopback::new(dns.local_addr()?.port(), sink.local_addr()?.port());
+        Ok((Datagrams { dns, icmp: [None, None], sink: Some(sink) }, loopback))
+    }
+
+    pub fn in_namespace() -> io::Result<Datagrams> {
         let icmp = [
             Socket::new(Domain::IPV4, Type::RAW.nonblocking(), Some(Protocol::ICMPV4)).ok(),
             Socket::new(Domain::IPV6, Type::RAW.nonblocking(), Some(Protocol::ICMPV6)).ok(),
         ];
-        Ok(Datagrams { dns, icmp })
+        Ok(Datagrams { dns: bind(DNS_PORT)?, icmp, sink: None })
     }
 
     fn answer_query(&self, context: &Context) {
@@ -84,9 +106,12 @@ impl Datagrams {
         let icmp = self.icmp.each_ref().map(|socket| {
             socket.as_ref().map_or(sys::NO_INTEREST, |socket| sys::interest(socket, POLLIN))
         });
-        while context.wait([sys::interest(&self.dns, POLLIN), icmp[0], icmp[1]], None)?.is_some() {
+        let sink = self.sink.as_ref().map_or(sys::NO_INTEREST, |sink| sys::interest(sink, POLLIN));
+        let interests = [sys::interest(&self.dns, POLLIN), icmp[0], icmp[1], sink];
+        while context.wait(interests, None)?.is_some() {
             let _hold = context.clock.hold();
             self.icmp.iter().flatten().for_each(|socket| report_error(context, socket));
+            self.sink.as_ref().and_then(|sink| report_datagram(context, sink));
             self.answer_query(context);
         }
         Ok(())

@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn an_answer_repeats_the_question_in_its_case() {
-        let names = Names::new(0);
+        let names = Names::in_namespace(0);
         let response = Query::parse(QUERY).unwrap().response(&names);
         assert!(response[HEADER_SIZE..].starts_with(&QUERY[HEADER_SIZE..]));
         assert!(response.ends_with(&names.resolve("db.test").unwrap().octets()));

@@ -1,89 +1,110 @@
-//! The seccomp filter of isolated processes.
-//!
-//! A notification takes precedence over a stop for a tracer, so the simulated clock does not see
-//! these calls.
+//! The seccomp filters of isolated processes.
 
 use std::io;
 use std::os::fd::OwnedFd;
 
-use libc::{BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JMP, BPF_JSET, BPF_LD, BPF_RET, sock_filter};
+use libc::{BPF_JEQ, BPF_JGE, BPF_JSET, BPF_RET, sock_filter};
+use seedlog_ptrace::bpf::{Program, allow, fail, load_low, statement};
+use seedlog_ptrace::numbers;
 
+use super::changes::{ATTRIBUTE_CALLS, ENTRY_CALLS, OPEN_CALLS, WRITING};
 use super::identity::ID_CALLS;
-use super::sys;
+use super::sys::{self, UNFILTERED};
 
-const AUDIT_ARCH: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else { 0xc000_00b7 };
-const X32_SYSCALL_BIT: u32 = 0x4000_0000;
-/// The offsets of the fields of `struct seccomp_data`.
-const NUMBER: u32 = 0;
-const ARCHITECTURE: u32 = 4;
-const ARGUMENTS: u32 = 16;
+pub struct Filter(Vec<sock_filter>);
 
-type Block = Vec<sock_filter>;
-
-pub struct Filter(Block);
-
-fn instruction(code: u32, value: u32) -> sock_filter {
-    sock_filter { code: u16::try_from(code).expect("a code has 16 bits"), jt: 0, jf: 0, k: value }
+fn notify() -> sock_filter {
+    statement(BPF_RET, libc::SECCOMP_RET_USER_NOTIF)
 }
 
-fn finish(action: u32) -> Block {
-    vec![instruction(BPF_RET, action)]
+/// Begins a block that returns an action if an argument passes a test.
+fn on_argument(index: usize, test: u32, value: i32, action: sock_filter) -> Program {
+    let index = u32::try_from(index).expect("a call has six arguments");
+    Program::default().then(load_low(index)).when(test, value.cast_unsigned(), &[action])
 }
 
-fn fail(error: i32) -> Block {
-    finish(libc::SECCOMP_RET_ERRNO | error.cast_unsigned())
+/// Begins a block for a send. With Fast Open, it would connect without `connect`.
+fn on_send(flags: usize) -> Program {
+    on_argument(flags, BPF_JSET, libc::MSG_FASTOPEN, fail(libc::EOPNOTSUPP))
 }
 
-/// Runs a block if a field passes a test.
-fn when(field: u32, test: u32, value: u32, block: &[sock_filter]) -> Block {
-    let jf = u8::try_from(block.len()).expect("a block is short");
-    let jump = sock_filter { jf, ..instruction(BPF_JMP | test, value) };
-    [&[instruction(BPF_LD | BPF_ABS, field), jump], block].concat()
+fn notify_of(program: Program, numbers: impl IntoIterator<Item = i64>) -> Program {
+    numbers.into_iter().fold(program, |program, number| program.on_call(number, &[notify()]))
 }
 
-fn on_call(number: i64, block: &[sock_filter]) -> Block {
-    when(NUMBER, BPF_JEQ, u32::try_from(number).expect("the number is positive"), block)
+/// Returns what every filter begins with.
+fn connections() -> Program {
+    let program = Program::for_native_calls(statement(BPF_RET, libc::SECCOMP_RET_KILL_PROCESS));
+    notify_of(program, [libc::SYS_connect, libc::SYS_listen, libc::SYS_getpeername])
+        .keep_dumpable()
+        // A ring makes calls that no filter sees.
+        .on_call(libc::SYS_io_uring_setup, &[fail(libc::ENOSYS)])
 }
 
-fn on_argument(index: u32, test: u32, value: i32, block: &[sock_filter]) -> Block {
-    when(ARGUMENTS + 8 * index, test, value.cast_unsigned(), block)
+/// Adds the calls with which a command could reach the machine's Unix sockets, files or processes.
+fn with_machine_access(mut program: Program) -> Program {
+    let send_to = on_send(3).then(load_low(5)).when(BPF_JGE, 1, &[notify()]).then(allow());
+    let send_message = on_send(2).then(load_low(3)).when(BPF_JEQ, UNFILTERED, &[allow()]);
+    for (number, flags) in OPEN_CALLS {
+        let block = on_argument(flags, BPF_JSET, WRITING, notify()).then(allow());
+        program = program.on_call(number, &block.0);
+    }
+    let others = [libc::SYS_bind, libc::SYS_kill, libc::SYS_pidfd_send_signal];
+    notify_of(program, ENTRY_CALLS.iter().map(|call| call.number).chain(others))
+        .on_call(libc::SYS_sendto, &send_to.0)
+        .on_call(libc::SYS_sendmsg, &send_message.then(notify()).0)
+        .on_call(libc::SYS_sendmmsg, &on_send(3).then(notify()).0)
+        // Programs then use `openat`, as on an older kernel.
+        .on_call(libc::SYS_openat2, &[fail(libc::ENOSYS)])
+}
+
+/// Refuses the only family that a network namespace does not confine.
+fn without_vsock(program: Program) -> Program {
+    let block = on_argument(0, BPF_JEQ, libc::AF_VSOCK, fail(libc::EAFNOSUPPORT));
+    program.on_call(libc::SYS_socket, &block.then(allow()).0)
 }
 
 impl Filter {
-    pub fn new() -> Filter {
-        Filter::with(Block::new())
+    fn of(program: Program) -> Filter {
+        Filter(program.then(allow()).0)
     }
 
-    /// Returns the filter for root in a container.
-    pub fn for_root() -> Filter {
-        let notify = finish(libc::SECCOMP_RET_USER_NOTIF);
-        let calls = ID_CALLS.iter().flat_map(|call| on_call(call.number, &notify));
-        // It precedes a switch of users. The error number 0 makes it succeed without running.
-        Filter::with(calls.chain(on_call(libc::SYS_setgroups, &fail(0))).collect())
+    pub fn in_namespaces() -> Filter {
+        Filter::of(without_vsock(with_machine_access(connections())))
     }
 
-    fn with(further_calls: Block) -> Filter {
-        let notify = finish(libc::SECCOMP_RET_USER_NOTIF);
-        let unsupported = fail(libc::EOPNOTSUPP);
-        let unknown_family = fail(libc::EAFNOSUPPORT);
-        let native = [
-            when(NUMBER, BPF_JGE, X32_SYSCALL_BIT, &fail(libc::ENOSYS)),
-            on_call(libc::SYS_connect, &notify),
-            on_call(libc::SYS_listen, &notify),
-            on_call(libc::SYS_getpeername, &notify),
-            // These would connect without `connect`.
-            on_call(libc::SYS_io_uring_setup, &fail(libc::ENOSYS)),
-            on_call(libc::SYS_sendmsg, &on_argument(2, BPF_JSET, libc::MSG_FASTOPEN, &unsupported)),
-            on_call(libc::SYS_sendto, &on_argument(3, BPF_JSET, libc::MSG_FASTOPEN, &unsupported)),
-            // The address may be that of a Unix socket.
-            on_call(libc::SYS_sendto, &on_argument(5, BPF_JGE, 1, &notify)),
-            // A network namespace does not confine this family.
-            on_call(libc::SYS_socket, &on_argument(0, BPF_JEQ, libc::AF_VSOCK, &unknown_family)),
-            further_calls,
-            finish(libc::SECCOMP_RET_ALLOW),
-        ];
-        let native = when(ARCHITECTURE, BPF_JEQ, AUDIT_ARCH, &native.concat());
-        Filter([native, finish(libc::SECCOMP_RET_KILL_PROCESS)].concat())
+    pub fn without_namespaces() -> Filter {
+        let mut socket = on_argument(0, BPF_JEQ, libc::AF_INET, notify());
+        socket = socket.when(BPF_JEQ, libc::AF_INET6.cast_unsigned(), &[notify()]);
+        for family in [libc::AF_UNIX, libc::AF_NETLINK, libc::AF_ALG] {
+            socket = socket.when(BPF_JEQ, family.cast_unsigned(), &[allow()]);
+        }
+        // These may return the source of a DNS response, which resolvers check. Clients that
+        // receive everything with `recvmsg` pass this flag, and resolvers do not.
+        let receive_from = on_argument(4, BPF_JGE, 1, notify()).then(allow());
+        let receive_message = on_argument(2, BPF_JSET, libc::MSG_DONTWAIT, allow()).then(notify());
+        let mut program = with_machine_access(connections())
+            .on_call(libc::SYS_socket, &socket.then(fail(libc::EAFNOSUPPORT)).0)
+            .on_call(libc::SYS_recvfrom, &receive_from.0)
+            .on_call(libc::SYS_recvmsg, &receive_message.0);
+        for number in [numbers::SETXATTRAT, numbers::REMOVEXATTRAT, numbers::FILE_SETATTR] {
+            program = program.on_call(number, &[fail(libc::ENOSYS)]);
+        }
+        let attributes = ATTRIBUTE_CALLS.iter().map(|call| call.number);
+        Filter::of(notify_of(program, attributes.chain([libc::SYS_getsockname])))
+    }
+
+    /// A container has no sockets, files or processes but its own.
+    pub fn for_container(is_root: bool) -> Filter {
+        let program = without_vsock(connections())
+            .on_call(libc::SYS_sendto, &on_send(3).then(allow()).0)
+            .on_call(libc::SYS_sendmsg, &on_send(2).then(allow()).0);
+        if !is_root {
+            return Filter::of(program);
+        }
+        // This call precedes a switch of users.
+        let program = program.on_call(libc::SYS_setgroups, &[fail(0)]);
+        Filter::of(notify_of(program, ID_CALLS.iter().map(|call| call.number)))
     }
 
     /// Applies the filter to the calling process, and returns its listener.

@@ -1,6 +1,5 @@
-//! The listener in the namespace to which the routed sockets are connected.
+//! The listener to which the routed sockets are connected.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::sync::Mutex;
@@ -21,9 +20,9 @@ const PORT: u16 = 65_531;
 const CLOSED_PORT: u16 = 0;
 
 pub struct Gateway {
-    listener: Socket,
-    /// The address that each client requested, by its local address. Locked while one connects.
-    peers: Mutex<BTreeMap<SocketAddr, SocketAddr>>,
+    /// Locked while a client connects.
+    listener: Mutex<Socket>,
+    address: SocketAddr,
 }
 
 pub struct Connected {
@@ -32,71 +31,79 @@ pub struct Connected {
     pub stream: Option<TcpStream>,
 }
 
-fn listen(host: IpAddr) -> io::Result<Socket> {
-    let address = SocketAddr::new(host, PORT);
-    let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
-    socket.bind(&address.into())?;
-    socket.listen(BACKLOG)?;
-    socket.set_read_timeout(Some(ACCEPT_TIMEOUT))?;
-    Ok(socket)
-}
-
 fn canonical(address: &SockAddr) -> Option<SocketAddr> {
     address.as_socket().map(|address| SocketAddr::new(address.ip().to_canonical(), address.port()))
 }
 
-/// Connects a socket to a local port, in the family of the address that it requested.
-fn redirect(socket: &Socket, original: SocketAddr, local: Ipv4Addr, port: u16) -> Response {
-    let host: IpAddr = match original.ip() {
-        IpAddr::V4(_) => local.into(),
-        IpAddr::V6(host) if host.to_ipv4_mapped().is_some() => local.to_ipv6_mapped().into(),
-        IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
-    };
-    match sys::retry(|| socket.connect(&SocketAddr::new(host, port).into())) {
-        Ok(()) => Response::Succeed,
-        Err(error) => Response::Fail(error.raw_os_error().unwrap_or(libc::EIO)),
+/// Returns an IPv4 address in the form that a socket needs which has asked for `original`.
+pub fn in_family_of(original: SocketAddr, host: Ipv4Addr, port: u16) -> SocketAddr {
+    if original.is_ipv4() { (host, port).into() } else { (host.to_ipv6_mapped(), port).into() }
+}
+
+/// Connects a socket to another address than the one that its process has asked for.
+pub fn redirect(socket: &Socket, address: SocketAddr) -> Response {
+    if address.is_ipv6() && address.ip().to_canonical().is_ipv4() {
+        // This fails for a bound socket, and `connect` then reports the problem.
+        let _ = socket.set_only_v6(false);
     }
+    Response::of(sys::retry(|| socket.connect(&address.into())))
 }
 
 /// Makes the kernel refuse a connection, so that a non-blocking client learns of it as usual.
-pub fn refuse(socket: Socket, original: SocketAddr) -> Response {
-    redirect(&socket, original, Ipv4Addr::LOCALHOST, CLOSED_PORT)
+pub fn refuse(socket: &Socket, original: SocketAddr) -> Response {
+    redirect(socket, in_family_of(original, Ipv4Addr::LOCALHOST, CLOSED_PORT))
+}
+
+/// Returns whether a connection was made, or is about to be.
+pub const fn has_begun(response: Response) -> bool {
+    matches!(response, Response::Return(_) | Response::Fail(libc::EINPROGRESS))
 }
 
 impl Gateway {
-    pub fn open() -> io::Result<Gateway> {
-        let listener = listen(Ipv6Addr::UNSPECIFIED.into())
-            .or_else(|_| listen(Ipv4Addr::UNSPECIFIED.into()))?;
-        Ok(Gateway { listener, peers: Mutex::default() })
+    fn listen(host: IpAddr, port: u16) -> io::Result<Gateway> {
+        let address = SocketAddr::new(host, port);
+        let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+        socket.bind(&address.into())?;
+        socket.listen(BACKLOG)?;
+        socket.set_read_timeout(Some(ACCEPT_TIMEOUT))?;
+        let address = socket.local_addr()?.as_socket().ok_or(io::ErrorKind::InvalidData)?;
+        Ok(Gateway { listener: socket.into(), address })
+    }
+
+    pub fn in_namespace() -> io::Result<Gateway> {
+        Gateway::listen(Ipv6Addr::UNSPECIFIED.into(), PORT)
+            .or_else(|_| Gateway::listen(Ipv4Addr::UNSPECIFIED.into(), PORT))
+    }
+
+    pub fn on_loopback() -> io::Result<Gateway> {
+        Gateway::listen(Ipv4Addr::LOCALHOST.into(), 0)
     }
 
     pub fn connect(
         &self,
-        socket: Socket,
+        socket: &Socket,
         original: SocketAddr,
         own_address: Ipv4Addr,
     ) -> io::Result<Connected> {
-        let is_loopback = original.ip().to_canonical().is_loopback();
-        let local = if is_loopback { Ipv4Addr::LOCALHOST } else { own_address };
-        let mut peers = lock(&self.peers);
-        let response = redirect(&socket, original, local, PORT);
-        if !matches!(response, Response::Succeed | Response::Fail(libc::EINPROGRESS)) {
+        let port = self.address.port();
+        let address = match original.ip().to_canonical() {
+            IpAddr::V6(_) if self.address.is_ipv6() => (Ipv6Addr::LOCALHOST, port).into(),
+            host if host.is_loopback() => in_family_of(original, Ipv4Addr::LOCALHOST, port),
+            IpAddr::V4(_) | IpAddr::V6(_) => in_family_of(original, own_address, port),
+        };
+        let listener = lock(&self.listener);
+        let response = redirect(socket, address);
+        if !has_begun(response) {
             return Ok(Connected { response, stream: None });
         }
         let client = canonical(&socket.local_addr()?).ok_or(io::ErrorKind::InvalidData)?;
-        peers.insert(client, original);
         loop {
-            let (stream, peer) = sys::retry(|| self.listener.accept())?;
+            let (stream, peer) = sys::retry(|| listener.accept())?;
             if canonical(&peer) == Some(client) {
+                // It has inherited the timeout of the listener.
+                stream.set_read_timeout(None)?;
                 return Ok(Connected { response, stream: Some(stream.into()) });
             }
         }
-    }
-
-    /// Returns the address that a socket requested, if it is connected to the gateway.
-    pub fn original_peer(&self, socket: &Socket) -> Option<SocketAddr> {
-        socket.peer_addr().ok()?.as_socket().filter(|peer| peer.port() == PORT)?;
-        let client = canonical(&socket.local_addr().ok()?)?;
-        lock(&self.peers).get(&client).copied()
     }
 }

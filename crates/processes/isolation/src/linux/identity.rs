@@ -60,7 +60,7 @@ impl Identity {
         };
         Some(match known.purpose {
             // Root can use the file regardless of its owner.
-            Purpose::ChangeOwner => Response::Succeed,
+            Purpose::ChangeOwner => Response::SUCCESS,
             Purpose::Switch => {
                 let _ = self.other_id.set(other);
                 Response::Fail(libc::EPERM)

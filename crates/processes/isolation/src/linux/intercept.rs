@@ -1,19 +1,20 @@
-//! Handles the socket calls of one command and its descendants.
+//! Handles the calls of one command and its descendants.
 
 use std::io;
-use std::net::SocketAddr;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
 use std::sync::Arc;
 
 use libc::POLLIN;
-use socket2::Socket;
+use seedlog_clock::lock;
+use seedlog_ptrace::network::Address;
+use seedlog_ptrace::procfs;
 
-use super::call::{Address, Call, Response};
+use super::call::{Call, Response};
 use super::context::Context;
 use super::identity::Identity;
-use super::{gateway, relay, sys, unix};
-use crate::{Destination, Route};
+use super::message::Message;
+use super::udp::Udp;
+use super::{changes, sys, tcp, unix};
 
 /// Receives the listener of the command's filter, and serves it until the processes are gone.
 /// A command in a container has an identity.
@@ -40,90 +41,125 @@ pub fn serve(
     Ok(())
 }
 
+/// Passes a call on if it is for a UDP socket in a network without a namespace.
+fn with_udp(
+    context: &Context,
+    call: &Call,
+    handle: impl FnOnce(&Udp<'_>) -> io::Result<Response>,
+) -> io::Result<Option<Response>> {
+    let Some(loopback) = &context.loopback else { return Ok(None) };
+    let name = &call.target(0)?;
+    let Some(known) = loopback.get(name).filter(|known| known.is_datagram) else { return Ok(None) };
+    handle(&Udp { context, loopback, call, name, known }).map(Some)
+}
+
 fn handle(context: &Arc<Context>, call: &Call, identity: Option<&Identity>) -> io::Result<()> {
-    let on_path = |path: &Path| match identity {
-        // A container has no sockets but its own.
-        Some(_) => Ok(Response::Continue),
-        None => unix::decide(context, call, path),
-    };
     let response = match call.number() {
         _ if let Some(response) = identity.and_then(|identity| identity.decide(call)) => response,
-        libc::SYS_listen => listen(context, call)?,
-        libc::SYS_getpeername => get_peer_name(context, call)?,
-        libc::SYS_sendto => match call.address(4)? {
-            Address::Path(path) => on_path(&path)?,
-            Address::Internet(_) | Address::Other => Response::Continue,
+        _ if let Some(response) = changes::decide(context, call) => response?,
+        libc::SYS_socket if let Some(loopback) = &context.loopback => return loopback.create(call),
+        libc::SYS_bind => bind(context, call)?,
+        libc::SYS_listen => tcp::listen(context, call)?,
+        libc::SYS_connect => match call.read_address(call.address_argument(1))? {
+            Some(Address::Internet(address)) => {
+                match with_udp(context, call, |udp| udp.connect(address))? {
+                    Some(response) => response,
+                    None => return tcp::connect(context, call, address),
+                }
+            }
+            // A container has no Unix sockets but its own.
+            address => reach(context, call, address.filter(|_| identity.is_none()))?,
         },
-        _ => match call.address(1)? {
-            Address::Internet(address) => return connect(context, call, address),
-            Address::Path(path) => on_path(&path)?,
-            Address::Other => Response::Continue,
-        },
+        libc::SYS_getpeername | libc::SYS_getsockname => return_address(context, call)?,
+        libc::SYS_sendto | libc::SYS_sendmsg | libc::SYS_sendmmsg => send(context, call)?,
+        libc::SYS_recvfrom | libc::SYS_recvmsg => {
+            with_udp(context, call, |udp| udp.receive())?.unwrap_or(Response::Continue)
+        }
+        libc::SYS_kill | libc::SYS_pidfd_send_signal => signal(context, call),
+        _ => Response::Fail(libc::ENOSYS),
     };
     call.respond(response);
     Ok(())
 }
 
-/// With Nagle's algorithm, bytes could be in flight while the simulated clock is idle.
-fn prepare_for_clock(context: &Context, socket: &Socket) {
-    if context.clock.is_simulated() {
-        let _ = socket.set_tcp_nodelay(true);
+/// Decides on an address that may be that of a Unix socket.
+fn reach(context: &Context, call: &Call, address: Option<Address>) -> io::Result<Response> {
+    match address {
+        Some(Address::Path(path)) => unix::connect_to_path(context, call, &path),
+        Some(Address::Abstract(name)) => Ok(unix::connect_to_name(context, &name)),
+        Some(Address::Internet(_)) | None => Ok(Response::Continue),
     }
 }
 
-fn listen(context: &Context, call: &Call) -> io::Result<Response> {
-    let Some(socket) = call.tcp_socket()? else { return Ok(Response::Continue) };
-    prepare_for_clock(context, &socket);
-    // An unbound socket gets its port from this call. The caller's own call repeats any error.
-    if socket.listen(call.int(1)).is_ok()
-        && let Some(address) = socket.local_addr()?.as_socket()
-    {
-        context.sockets.add_port(address.port());
-        return Ok(Response::Succeed);
+fn bind(context: &Context, call: &Call) -> io::Result<Response> {
+    match (call.read_address(call.address_argument(1))?, &context.loopback) {
+        (Some(Address::Path(path)), _) => unix::bind_path(context, call, &path),
+        (Some(Address::Abstract(name)), _) => unix::bind_name(context, call, name),
+        (Some(Address::Internet(address)), Some(loopback)) => {
+            loopback.bind(&call.target(0)?, address, &context.listeners)
+        }
+        (Some(Address::Internet(_)) | None, _) => Ok(Response::Continue),
+    }
+}
+
+fn send(context: &Context, call: &Call) -> io::Result<Response> {
+    let mut messages = Vec::new();
+    for index in 0..Message::count(call) {
+        messages.push(Message::of(call, index)?);
+    }
+    if messages.iter().all(|message| message.address.address == 0) {
+        return Ok(Response::Continue);
+    }
+    let first = &messages[0];
+    let sent = with_udp(context, call, |udp| match call.read_address(first.address)? {
+        Some(Address::Internet(address)) => udp.send(first, Some(address)),
+        None if first.address.address == 0 => udp.send(first, None),
+        Some(_) | None => Ok(Response::Fail(libc::EAFNOSUPPORT)),
+    })?;
+    if let Some(response) = sent {
+        return Ok(response);
+    }
+    for message in &messages {
+        if let refusal @ Response::Fail(_) =
+            reach(context, call, call.read_address(message.address)?)?
+        {
+            return Ok(refusal);
+        }
     }
     Ok(Response::Continue)
 }
 
-fn get_peer_name(context: &Context, call: &Call) -> io::Result<Response> {
-    match call.tcp_socket()?.and_then(|socket| context.gateway.original_peer(&socket)) {
-        Some(peer) => call.write_peer(peer).map(|()| Response::Succeed),
-        None => Ok(Response::Continue),
-    }
-}
-
-/// A listener on all addresses gets `localhost`, but not the other names. One on 127.0.0.1 also
-/// keeps ::1 from the router, because clients try both.
-fn is_served_inside(context: &Context, destination: &Destination) -> io::Result<bool> {
-    let hosts = context.sockets.hosts_listening_on(destination.port())?;
-    Ok(hosts.iter().any(|host| destination.is_local() || *host == destination.address.ip()))
-}
-
-fn connect(context: &Arc<Context>, call: &Call, address: SocketAddr) -> io::Result<()> {
-    // Some clients call `connect` again to learn the result.
-    if let Some(socket) = call.tcp_socket()?.filter(|socket| socket.peer_addr().is_err()) {
-        prepare_for_clock(context, &socket);
-        if !is_served_inside(context, &context.names.destination(address))? {
-            let call = call.clone();
-            return context.spawn(move |context| route(context, &call, socket, address));
+/// Returns the address that a socket has asked for, if it has got another.
+fn return_address(context: &Context, call: &Call) -> io::Result<Response> {
+    let name = call.target(0)?;
+    let address = match &context.loopback {
+        Some(loopback) if call.number() == libc::SYS_getsockname => {
+            let known = loopback.get(&name);
+            // A connection gives a socket a specific address.
+            known
+                .and_then(|known| known.requested)
+                .filter(|_| !lock(&context.peers).contains_key(&name))
         }
-    }
-    call.respond(Response::Continue);
-    Ok(())
+        Some(_) | None => lock(&context.peers).get(&name).copied(),
+    };
+    let Some(address) = address else { return Ok(Response::Continue) };
+    call.write_address(call.argument(1), call.argument(2), address).map(|()| Response::SUCCESS)
 }
 
-fn route(context: &Context, call: &Call, socket: Socket, address: SocketAddr) -> io::Result<()> {
-    let hold = context.clock.hold();
-    let destination = context.names.destination(address);
-    let route = context.router.route(&destination);
-    if matches!(route, Route::Refuse) {
-        call.respond(gateway::refuse(socket, address));
-        return Ok(());
-    }
-    let connected = match context.gateway.connect(socket, address, context.names.own_address) {
-        Ok(connected) => connected,
-        Err(error) => return call.fail(error),
+/// Other processes do not seem to exist, as if the command had a PID namespace.
+fn signal(context: &Context, call: &Call) -> Response {
+    let target = if call.number() == libc::SYS_kill {
+        call.int(0)
+    } else {
+        let path = format!("/proc/{}/fdinfo/{}", call.thread(), call.int(0));
+        procfs::field(&path, "Pid").unwrap_or(0).max(0)
     };
-    call.respond(connected.response);
-    drop(hold);
-    connected.stream.map_or(Ok(()), |client| relay::serve(context, &destination, client, route))
+    let is_allowed = match target {
+        _ if call.int(1) == 0 => true,
+        // These stand for the caller's own process group, and for all processes.
+        0 => true,
+        -1 => false,
+        _ => context.router.allows_signal(target.unsigned_abs()),
+    };
+    if is_allowed { Response::Continue } else { Response::Fail(libc::ESRCH) }
 }

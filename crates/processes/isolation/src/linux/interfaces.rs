@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{self, Read as _};
 use std::net::Ipv4Addr;
 
+use seedlog_ptrace::network::TCP_SETTINGS;
 use socket2::{Domain, Socket, Type};
 
 const LOOPBACK: u32 = 1;
@@ -85,8 +86,9 @@ fn adjust_settings() {
     let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
     // A random port must not hide one that the host has given to a server.
     let _ = fs::write("/proc/sys/net/ipv4/ip_local_port_range", "61000 65530");
-    // TIME_WAIT lasts a real minute, however much time is skipped.
-    let _ = fs::write("/proc/sys/net/ipv4/tcp_max_tw_buckets", "0");
+    for [path, value] in TCP_SETTINGS {
+        let _ = fs::write(path, value);
+    }
     // Link-local addresses would appear after a random delay.
     let _ = fs::write("/proc/sys/net/ipv6/conf/default/addr_gen_mode", "1");
     // Fast Open defers the handshake beyond `connect`.

@@ -27,10 +27,7 @@ pub struct Binding {
 
 impl Binding {
     pub fn new(source: &Path, target: &Path) -> io::Result<Binding> {
-        Ok(Binding {
-            source: CString::new(source.as_os_str().as_bytes())?,
-            target: CString::new(target.as_os_str().as_bytes())?,
-        })
+        Ok(Binding { source: sys::c_string(source)?, target: sys::c_string(target)? })
     }
 
     /// Must follow [`Mounts::apply`].

@@ -1,20 +1,22 @@
-//! Creates and enters the namespaces of a network.
+//! Creates and enters the user namespace of a trial, and its network namespaces.
 
 use std::fs::{self, File};
 use std::io;
-use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::sync::Arc;
 
 use super::diagnosis::{Failure, during};
-use super::filter::Filter;
 use super::interfaces::Interfaces;
 use super::mounts::Mounts;
 use super::names::Names;
 use super::sys::{self, Zombie};
 
-pub struct Namespaces {
-    user: File,
+/// It owns the other namespaces of a trial.
+pub struct UserNamespace(File);
+
+pub struct NetworkNamespace {
+    pub user: Arc<UserNamespace>,
     network: File,
-    mounts: Mounts,
+    pub mounts: Mounts,
 }
 
 /// Maps every ID to itself, so that root keeps its access to the files of other users.
@@ -52,48 +54,43 @@ fn create_user_namespace() -> io::Result<File> {
     Ok(created.value)
 }
 
-fn create_network_namespace(user: &File) -> io::Result<File> {
-    let created = sys::in_child(|| {
-        sys::enter(user)?;
-        sys::unshare(libc::CLONE_NEWNET)?;
-        File::open("/proc/self/ns/net")
-    })?;
-    Ok(created.value)
-}
-
-impl Namespaces {
-    /// Also tries what commands need later, because they can report only an error number.
-    pub fn create(names: &Names) -> Result<Namespaces, Failure> {
-        let user = create_user_namespace().map_err(during("create a user namespace"))?;
-        let network =
-            create_network_namespace(&user).map_err(during("create a network namespace"))?;
-        #[expect(clippy::disallowed_methods, reason = "the call is tried on this process")]
-        let this = std::process::id();
-        sys::duplicate(this, 0, user.as_raw_fd()).map_err(during("call pidfd_getfd"))?;
-        let new = Namespaces { user, network, mounts: Mounts::new(names) };
-        let interfaces = Interfaces::new(names.own_address);
-        new.run(|| interfaces.configure()).map_err(during("configure the network"))?;
-        new.run(|| new.mounts.apply()).map_err(during("mount a private /etc/resolv.conf"))?;
-        let filter = Filter::new();
-        new.run(|| filter.install()).map_err(during("install a seccomp filter"))?;
-        Ok(new)
+impl UserNamespace {
+    pub fn create() -> Result<UserNamespace, Failure> {
+        create_user_namespace().map(UserNamespace).map_err(during("create a user namespace"))
     }
 
-    fn enter(&self) -> io::Result<()> {
-        sys::enter(&self.user)?;
+    /// Runs a function with all capabilities in this namespace. It must not allocate or lock.
+    pub fn run<T>(&self, mut function: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+        Ok(sys::in_child(|| sys::enter(&self.0).and_then(|()| function()))?.value)
+    }
+}
+
+impl NetworkNamespace {
+    /// Also runs a function in the new network, as [`NetworkNamespace::run`] does.
+    pub fn create<T>(
+        user: Arc<UserNamespace>,
+        names: &Names,
+        function: impl Fn() -> io::Result<T>,
+    ) -> Result<(NetworkNamespace, T), Failure> {
+        let interfaces = Interfaces::new(names.own_address);
+        let created = user.run(|| {
+            sys::unshare(libc::CLONE_NEWNET)?;
+            interfaces.configure()?;
+            Ok((File::open("/proc/self/ns/net")?, function()?))
+        });
+        let (network, value) = created.map_err(during("create a network namespace"))?;
+        Ok((NetworkNamespace { user, network, mounts: Mounts::new(names) }, value))
+    }
+
+    /// Moves the calling process into the network, without allocating.
+    pub fn enter(&self) -> io::Result<()> {
+        sys::enter(&self.user.0)?;
         sys::enter(&self.network)
     }
 
     /// Runs a function in the network, where the sockets that it creates stay. It must not allocate
     /// or lock.
     pub fn run<T>(&self, function: impl Fn() -> io::Result<T>) -> io::Result<T> {
-        Ok(sys::in_child(|| self.enter().and_then(|()| function()))?.value)
-    }
-
-    /// Isolates the calling process without allocating. Returns the listener of its filter.
-    pub fn confine(&self, filter: &Filter) -> io::Result<OwnedFd> {
-        self.enter()?;
-        self.mounts.apply()?;
-        filter.install()
+        self.user.run(|| sys::enter(&self.network).and_then(|()| function()))
     }
 }

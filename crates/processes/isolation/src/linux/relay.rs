@@ -166,7 +166,7 @@ pub fn serve(
                 let _hold = context.clock.hold();
                 route = context.router.inspect(destination, client.pending(), progress);
             }
-            Route::Inspect { .. } | Route::Refuse => {
+            Route::Inspect { .. } | Route::Accept(_) | Route::Refuse => {
                 sys::reset(&client.stream);
                 return Ok(());
             }

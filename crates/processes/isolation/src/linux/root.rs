@@ -2,12 +2,11 @@
 //!
 //! Only the mount namespace of the command has the mounts, so they end with its last process.
 
-use std::ffi::{CStr, CString};
-use std::fs::{self, File, Permissions};
+use std::ffi::CString;
+use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::fd::OwnedFd;
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::fs::symlink;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::{env, path};
@@ -15,11 +14,10 @@ use std::{env, path};
 use strum::VariantArray as _;
 
 use super::mounts::RESOLV_CONF;
-use super::sys;
+use super::overlay::{LAYER_OPTIONS, make_removable};
+use super::sys::{self, c_string};
 use crate::{Container, Mount, Step};
 
-/// With `volatile`, the end of a container does not wait for the disk.
-const OVERLAY_OPTIONS: &CStr = c"lowerdir=lower,upperdir=upper,workdir=work,userxattr,volatile";
 /// The writable layer has them as directories, which hide a link of the image.
 const SYSTEM_DIRECTORIES: [&str; 3] = ["proc", "dev/shm", "sys"];
 const SHARED: [&str; 7] =
@@ -30,10 +28,6 @@ const DESCRIPTOR_LINKS: [[&str; 2]; 4] = [
     ["/proc/self/fd/1", "/dev/stdout"],
     ["/proc/self/fd/2", "/dev/stderr"],
 ];
-
-fn c_string(path: &Path) -> io::Result<CString> {
-    Ok(CString::new(path.as_os_str().as_bytes())?)
-}
 
 /// Returns a directory and its parents, the outermost first.
 fn with_parents(directory: &Path) -> Vec<PathBuf> {
@@ -81,6 +75,7 @@ impl Binding {
 /// Has everything that the steps need, because they must not allocate.
 pub struct Root {
     scratch: PathBuf,
+    overlay_options: CString,
     bindings: Vec<Binding>,
     working_directories: Vec<PathBuf>,
     host_name: String,
@@ -115,6 +110,7 @@ impl Root {
         let mounts = mounts.chain([memory]).chain(container.mounts.clone());
         Ok(Root {
             scratch: scratch.clone(),
+            overlay_options: CString::new(format!("lowerdir=lower,{LAYER_OPTIONS}"))?,
             bindings: mounts.map(|mount| Binding::new(&mount)).collect::<io::Result<_>>()?,
             working_directories: with_parents(&Path::new("/").join(&container.working_directory)),
             host_name: container.host_name.clone(),
@@ -166,11 +162,8 @@ impl Root {
             binding.tree = Some(sys::clone_tree(&binding.source)?);
         }
         env::set_current_dir(&self.scratch)?;
-        sys::mount_with(c"overlay", c"root", 0, OVERLAY_OPTIONS)?;
-        // The kernel creates these without permissions, so only root could remove them.
-        for path in ["work/work", "work/work/incompat", "work/work/incompat/volatile"] {
-            let _ = fs::set_permissions(path, Permissions::from_mode(0o700));
-        }
+        sys::mount_with(c"overlay", c"root", 0, &self.overlay_options)?;
+        make_removable();
         Ok(())
     }
 

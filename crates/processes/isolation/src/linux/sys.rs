@@ -1,12 +1,14 @@
 //! Safe wrappers of system calls.
 #![expect(unsafe_code, reason = "the standard library lacks these calls")]
 
-use std::ffi::{CStr, c_int, c_long, c_ulong, c_void};
+use std::ffi::{CStr, CString, c_int, c_long, c_ulong, c_void};
 use std::io::{self, Write as _};
 use std::mem::zeroed;
 use std::os::fd::{AsRawFd, FromRawFd as _, OwnedFd};
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
+use std::path::Path;
 use std::process::Command;
 use std::ptr::{null_mut, without_provenance_mut};
 use std::time::Duration;
@@ -17,11 +19,21 @@ const CHILD_STACK_SIZE: usize = 256 * 1024;
 const OPEN_TREE_CLONE: c_int = 1;
 const MOVE_MOUNT_F_EMPTY_PATH: c_int = 0x04;
 const MOVE_MOUNT_T_SYMLINKS: c_int = 0x10;
+const MOUNT_ATTR_RDONLY: u64 = 1;
+const LANDLOCK_CREATE_RULESET_VERSION: c_int = 1;
+const LANDLOCK_RULE_PATH_BENEATH: c_int = 1;
+/// The filter passes `sendmsg` if its unused fourth argument is this. A command can then send the
+/// listener of that filter, which nothing serves yet.
+pub const UNFILTERED: u32 = 0x5eed_106f;
 pub const NO_INTEREST: pollfd = pollfd { fd: -1, events: 0, revents: 0 };
 
 fn check(result: impl Into<c_long>) -> io::Result<c_long> {
     let result = result.into();
     if result == -1 { Err(io::Error::last_os_error()) } else { Ok(result) }
+}
+
+pub fn c_string(path: &Path) -> io::Result<CString> {
+    Ok(CString::new(path.as_os_str().as_bytes())?)
 }
 
 /// Repeats a call while signals interrupt it.
@@ -145,6 +157,19 @@ pub fn attach_tree(tree: &OwnedFd, target: &CStr) -> io::Result<()> {
     .map(drop)
 }
 
+/// Changes whether a mount is read-only. With `AT_RECURSIVE`, that includes the mounts below it.
+pub fn set_read_only(target: &CStr, flags: c_int, is_read_only: bool) -> io::Result<()> {
+    // A `struct mount_attr` begins with the attributes to set, and those to clear.
+    let mut attributes = [0_u64; 4];
+    attributes[usize::from(!is_read_only)] = MOUNT_ATTR_RDONLY;
+    let size = size_of_val(&attributes);
+    // SAFETY: The call reads a terminated string, and this many bytes.
+    check(unsafe {
+        syscall(libc::SYS_mount_setattr, libc::AT_FDCWD, target.as_ptr(), flags, &attributes, size)
+    })
+    .map(drop)
+}
+
 /// Gives the calling process a host name of its own.
 pub fn set_private_host_name(name: &str) -> io::Result<()> {
     unshare(libc::CLONE_NEWUTS)?;
@@ -180,6 +205,39 @@ pub fn unmount(target: &CStr) -> io::Result<()> {
     check(unsafe { libc::umount2(target.as_ptr(), libc::MNT_DETACH) }).map(drop)
 }
 
+/// A process without capabilities must do this before it restricts itself.
+pub fn forbid_new_privileges() -> io::Result<()> {
+    // SAFETY: The arguments are numbers.
+    check(unsafe { libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1_u64, 0_u64, 0_u64, 0_u64) }).map(drop)
+}
+
+pub fn landlock_version() -> io::Result<c_long> {
+    let flags = LANDLOCK_CREATE_RULESET_VERSION;
+    // SAFETY: With this flag, the call reads no memory.
+    check(unsafe { syscall(libc::SYS_landlock_create_ruleset, 0_u64, 0_u64, flags) })
+}
+
+/// Returns a Landlock ruleset that denies some rights, apart from where a rule allows them.
+pub fn create_ruleset(rights: u64) -> io::Result<OwnedFd> {
+    // SAFETY: The call reads one word, and returns a new descriptor.
+    unsafe { descriptor(syscall(libc::SYS_landlock_create_ruleset, &raw const rights, 8_u64, 0)) }
+}
+
+pub fn add_rule(ruleset: &OwnedFd, file: &impl AsRawFd, rights: u64) -> io::Result<()> {
+    let rule = [&rights.to_ne_bytes()[..], &file.as_raw_fd().to_ne_bytes()].concat();
+    let kind = LANDLOCK_RULE_PATH_BENEATH;
+    // SAFETY: The call reads the 12 bytes of a `struct landlock_path_beneath_attr`.
+    check(unsafe {
+        syscall(libc::SYS_landlock_add_rule, ruleset.as_raw_fd(), kind, rule.as_ptr(), 0)
+    })
+    .map(drop)
+}
+
+pub fn restrict_self(ruleset: &OwnedFd) -> io::Result<()> {
+    // SAFETY: The arguments are numbers.
+    check(unsafe { syscall(libc::SYS_landlock_restrict_self, ruleset.as_raw_fd(), 0) }).map(drop)
+}
+
 /// Returns the descriptor that receives the notifications of the filter.
 pub fn install_filter(filter: &[sock_filter], flags: c_ulong) -> io::Result<OwnedFd> {
     let len = u16::try_from(filter.len()).expect("the filter is short");
@@ -212,6 +270,23 @@ pub fn respond(listener: &OwnedFd, mut response: seccomp_notif_resp) -> io::Resu
     // SAFETY: The request reads exactly this type.
     retry(|| check(unsafe { libc::ioctl(listener.as_raw_fd(), request, &raw mut response) }))
         .map(drop)
+}
+
+/// Gives the process of a call a copy of a descriptor, and returns its number there. `flags` are
+/// those of the request, and `open_flags` those of the copy.
+pub fn add_descriptor(
+    listener: &OwnedFd,
+    id: u64,
+    source: &impl AsRawFd,
+    flags: u32,
+    open_flags: u32,
+) -> io::Result<c_long> {
+    let srcfd = source.as_raw_fd().cast_unsigned();
+    let addition =
+        libc::seccomp_notif_addfd { id, flags, srcfd, newfd: 0, newfd_flags: open_flags };
+    let request = libc::SECCOMP_IOCTL_NOTIF_ADDFD;
+    // SAFETY: The request reads exactly this type.
+    retry(|| check(unsafe { libc::ioctl(listener.as_raw_fd(), request, &raw const addition) }))
 }
 
 /// Duplicates a descriptor of another process. The flags are those of pidfd_open(2).
@@ -270,7 +345,8 @@ impl Rights {
             message.msg_iovlen = 1;
             message.msg_control = (&raw mut *self).cast();
             message.msg_controllen = 24;
-            retry(|| check(syscall(number, socket.as_raw_fd(), &raw mut message, flags)))?;
+            let socket = socket.as_raw_fd();
+            retry(|| check(syscall(number, socket, &raw mut message, flags, UNFILTERED)))?;
             if message.msg_flags & libc::MSG_CTRUNC != 0 {
                 return Err(io::Error::from_raw_os_error(libc::EMFILE));
             }

@@ -1,19 +1,17 @@
 //! How the harness controls its scheduler.
 
-use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant, SystemTime};
 
-use seedlog_clock::{Observer, Peer, Scheduler, lock};
+use seedlog_clock::{Scheduler, lock};
 use seedlog_ptrace::time::{from_duration, to_duration};
 
 use super::clock::OWN_PAGE;
-use super::protocol::{self, Access, Attempt};
-use super::sys::{SharedPage, call_tracer, from_size, read_clock, to_size};
+use super::protocol;
+use super::sys::{SharedPage, call_tracer, read_clock};
 use crate::{Activity, Idle, Usage};
 
 /// The timeouts of servers are late by at most this much while no client waits for them.
@@ -47,7 +45,6 @@ pub struct Controller {
     /// Each clone is a hold.
     holds: Arc<()>,
     server_requests: Mutex<Vec<ServerRequest>>,
-    observers: Mutex<Vec<Arc<dyn Observer>>>,
 }
 
 impl Controller {
@@ -64,31 +61,9 @@ impl Controller {
             fixed_path,
             holds: Arc::default(),
             server_requests: Mutex::default(),
-            observers: Mutex::default(),
         });
         seedlog_clock::set_scheduler(controller);
-        std::thread::spawn(|| controller.serve_observers());
         controller
-    }
-
-    fn serve_observers(&self) {
-        let mut response = vec![0; protocol::MAX_RESPONSE];
-        let mut is_allowed = false;
-        let path = |bytes| PathBuf::from(OsString::from_vec(bytes));
-        loop {
-            let length = call_tracer(protocol::NEXT_ATTEMPT, [is_allowed.into(), 0], &mut response);
-            let Attempt { observer, access } =
-                serde_json::from_slice(&response[..length]).expect("the tracer sends an attempt");
-            let observer = lock(&self.observers)[to_size(observer) - 1].clone();
-            is_allowed = match access {
-                Access::Internet(address) => observer.allows_connection(&Peer::Internet(address)),
-                Access::UnixSocket(name) => observer.allows_connection(&Peer::Unix(path(name))),
-                Access::File(name) => {
-                    observer.writes_file(&path(name));
-                    true
-                }
-            };
-        }
     }
 
     /// Returns the connection to the parent process. While a thread waits for it, no other thread
@@ -176,13 +151,8 @@ impl Controller {
 }
 
 impl Scheduler for Controller {
-    fn prepare_command(&self, is_server: bool, observer: Option<Arc<dyn Observer>>) {
-        let number = observer.map_or(0, |observer| {
-            let mut observers = lock(&self.observers);
-            observers.push(observer);
-            observers.len()
-        });
-        call_tracer(protocol::PREPARE_COMMAND, [is_server.into(), from_size(number)], &mut []);
+    fn prepare_server(&self) {
+        call_tracer(protocol::PREPARE_SERVER, [0; 2], &mut []);
     }
 
     fn hold(&self) -> Arc<()> {

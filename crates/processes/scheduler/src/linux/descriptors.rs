@@ -15,11 +15,15 @@ use nix::sys::stat::{FileStat, fstat, stat};
 use super::process::Substitute;
 use super::state::{FileId, Tracer};
 use super::sys::{self, from_int, from_size};
+use super::thread::NewDescriptor;
 
 /// The devices of `/dev/random` and `/dev/urandom`.
 const ENTROPY_DEVICES: [u64; 2] = [libc::makedev(1, 8), libc::makedev(1, 9)];
 /// The size that every file in `/sys` claims to have.
 const SYSFS_SIZE: i64 = 4_096;
+/// The positions of the parts that follow a `struct msghdr`.
+const CONTROL: u64 = 56;
+const ADDRESS: u64 = 80;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -54,6 +58,12 @@ pub fn flags_of(file: &File) -> OFlag {
 /// Makes a substitute unreadable.
 pub fn drain(mut file: &File) {
     while sys::unread_bytes(file) > 0 && file.read(&mut [0; 256]).is_ok() {}
+}
+
+/// Encodes the `struct sockaddr_un` of an abstract name.
+fn abstract_address(name: &str) -> Vec<u8> {
+    let family = u16::try_from(libc::AF_UNIX).expect("a family has 16 bits");
+    [&family.to_ne_bytes()[..], &[0], name.as_bytes()].concat()
 }
 
 impl Tracer {
@@ -105,31 +115,66 @@ impl Tracer {
         self.copy_through_socket(id, number)
     }
 
+    fn socket_name(&self, purpose: &str) -> String {
+        format!("seedlog-{purpose}-{}-{}", self.harness, self.real_start)
+    }
+
+    /// Writes a `struct msghdr` of seven words to a thread's process, then a `struct cmsghdr` of
+    /// three for a descriptor, and then an address. Returns where the first one is.
+    fn write_message(&self, id: i32, number: RawFd, address: &[u8]) -> io::Result<u64> {
+        let start = self.scratch(id);
+        let message = [start + ADDRESS, from_size(address.len()), 0, 0, start + CONTROL, 24, 0];
+        let words = message.into_iter().chain(sys::rights_message(number));
+        let bytes = words.flat_map(u64::to_ne_bytes).chain(address.iter().copied());
+        self.memory(id).write(start, &Vec::from_iter(bytes)).map(|()| start)
+    }
+
     /// Makes a thread send a descriptor. Docker's default profile allows no other way.
     fn copy_through_socket(&mut self, id: i32, number: RawFd) -> io::Result<File> {
-        if fs::read_link(format!("/proc/{id}/fd/{number}")).is_err() {
+        let link = fs::read_link(format!("/proc/{id}/fd/{number}"));
+        if link.is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
             return Err(io::Error::from_raw_os_error(libc::EBADF));
         }
-        let name = format!("seedlog-{}-{}", self.harness, self.real_start);
+        let name = self.socket_name("tracer");
         if self.receiver.is_none() {
             self.receiver = Some(UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name)?)?);
         }
-        let family = u16::try_from(libc::AF_UNIX).expect("a family has 16 bits");
-        let address = [&family.to_ne_bytes()[..], &[0], name.as_bytes()].concat();
-        // A `struct msghdr` of seven words, then a `struct cmsghdr` of three, and then the address.
-        let start = self.scratch(id);
-        let message = [start + 80, from_size(address.len()), 0, 0, start + 56, 24, 0];
-        let rights = from_int(libc::SOL_SOCKET) | from_int(libc::SCM_RIGHTS) << 32;
-        let words = message.into_iter().chain([20, rights, from_int(number)]);
-        self.memory(id)
-            .write(start, &Vec::from_iter(words.flat_map(u64::to_ne_bytes).chain(address)))?;
+        let message = self.write_message(id, number, &abstract_address(&name))?;
         let tracee = &mut self.thread(id).tracee;
         let socket =
             tracee.require(libc::SYS_socket, &[libc::AF_UNIX, libc::SOCK_DGRAM].map(from_int))?;
-        let sent = tracee.require(libc::SYS_sendmsg, &[socket, start]);
+        let sent = tracee.require(libc::SYS_sendmsg, &[socket, message]);
         tracee.require(libc::SYS_close, &[socket])?;
         sent?;
         sys::receive_descriptor(self.receiver.as_ref().expect("it was bound")).map(File::from)
+    }
+
+    /// Makes a thread receive a descriptor, under the lowest free number. Returns that number.
+    pub fn add_descriptor(&mut self, id: i32, new: &NewDescriptor) -> io::Result<u64> {
+        let name = self.socket_name("command");
+        let address = abstract_address(&name);
+        let message = self.write_message(id, 0, &address)?;
+        let memory = self.memory(id);
+        let tracee = &mut self.thread(id).tracee;
+        let socket =
+            tracee.require(libc::SYS_socket, &[libc::AF_UNIX, libc::SOCK_DGRAM].map(from_int))?;
+        tracee.require(libc::SYS_bind, &[socket, message + ADDRESS, from_size(address.len())])?;
+        let sender = UnixDatagram::unbound()?;
+        sender.connect_addr(&SocketAddr::from_abstract_name(&name)?)?;
+        sys::send_descriptor(&sender, &new.file)?;
+        tracee.require(libc::SYS_recvmsg, &[socket, message, from_int(libc::MSG_DONTWAIT)])?;
+        let [length, _, received] =
+            memory.words(message + CONTROL).ok_or(io::ErrorKind::InvalidData)?;
+        // The kernel passes no descriptor to a process that is at its limit.
+        let [_, _, _, _, _, control_length] =
+            memory.words(message).ok_or(io::ErrorKind::InvalidData)?;
+        if control_length < length {
+            tracee.require(libc::SYS_close, &[socket])?;
+            return Err(io::Error::from_raw_os_error(libc::EMFILE));
+        }
+        let received = received.cast_unsigned();
+        tracee.require(libc::SYS_dup3, &[received, socket, from_int(new.flags)])?;
+        tracee.require(libc::SYS_close, &[received]).map(|_| socket)
     }
 
     /// Makes a thread create a pipe, and takes its writing end. `flags` are those of `pipe2`.

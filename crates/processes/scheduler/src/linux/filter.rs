@@ -1,15 +1,17 @@
 //! The seccomp filter. It stops a thread at every call that is not known to be harmless.
 
-use libc::{BPF_ALU, BPF_AND, BPF_JEQ, BPF_JSET, BPF_RET, sock_filter};
-use seedlog_ptrace::bpf::{Program, allow, load_low, statement, stop};
+use libc::{BPF_ALU, BPF_AND, BPF_JEQ, BPF_JSET, sock_filter};
+use seedlog_ptrace::bpf::{Program, allow, fail, load_low, statement, stop};
 use seedlog_ptrace::numbers;
-use seedlog_ptrace::writes::WRITING;
 
 use crate::Settings;
 
 /// The bits of an `ioctl` request that name its driver, and their value for seccomp.
 const IOCTL_TYPE: u32 = 0xff00;
 const SECCOMP_IOCTL: u32 = 0x2100;
+
+/// The flags with which opening a file can change a time.
+pub const CHANGING: i32 = libc::O_CREAT | libc::O_TRUNC;
 
 /// These are frequent, never wait, and depend on neither time nor chance.
 const UNTRACED: &[i64] = &[
@@ -24,7 +26,6 @@ const UNTRACED: &[i64] = &[
     libc::SYS_close,
     libc::SYS_dup,
     libc::SYS_lseek,
-    libc::SYS_pread64,
     libc::SYS_copy_file_range,
     libc::SYS_fchmod,
     libc::SYS_fchown,
@@ -41,13 +42,15 @@ const UNTRACED: &[i64] = &[
     libc::SYS_geteuid,
     libc::SYS_getgid,
     libc::SYS_getegid,
-    libc::SYS_prctl,
     libc::SYS_prlimit64,
     libc::SYS_set_robust_list,
     libc::SYS_epoll_ctl,
     libc::SYS_getsockname,
     libc::SYS_getpeername,
     libc::SYS_getsockopt,
+    libc::SYS_process_vm_readv,
+    libc::SYS_process_vm_writev,
+    libc::SYS_pidfd_getfd,
 ];
 
 const STATS: &[i64] =
@@ -67,18 +70,18 @@ fn stop_unless(argument: u32, flag: i32) -> Vec<sock_filter> {
 }
 
 pub fn build(settings: &Settings) -> Vec<sock_filter> {
-    let absent = statement(BPF_RET, libc::SECCOMP_RET_ERRNO | libc::ENOSYS.cast_unsigned());
     let ioctl = Program::default()
         .then(load_low(1))
         .then(statement(BPF_ALU | BPF_AND, IOCTL_TYPE))
         .when(BPF_JEQ, SECCOMP_IOCTL, &[stop()])
         .then(allow());
-    let mut program = Program::for_native_calls(absent)
+    let mut program = Program::for_native_calls(fail(libc::ENOSYS))
+        .keep_dumpable()
         .on_call(libc::SYS_recvmsg, &stop_unless(2, libc::MSG_DONTWAIT))
         .on_call(libc::SYS_recvfrom, &stop_unless(3, libc::MSG_DONTWAIT))
         .on_call(libc::SYS_mmap, &stop_if(3, BPF_JSET, &[libc::MAP_STACK]))
-        .on_call(libc::SYS_openat, &stop_if(2, BPF_JSET, &[WRITING | libc::O_CREAT]))
-        .on_call(numbers::OPEN, &stop_if(1, BPF_JSET, &[WRITING | libc::O_CREAT]))
+        .on_call(libc::SYS_openat, &stop_if(2, BPF_JSET, &[CHANGING]))
+        .on_call(numbers::OPEN, &stop_if(1, BPF_JSET, &[CHANGING]))
         .on_call(libc::SYS_fcntl, &stop_if(1, BPF_JEQ, &[libc::F_SETLKW, libc::F_OFD_SETLKW]))
         .on_call(libc::SYS_rt_sigaction, &stop_if(0, BPF_JEQ, &[libc::SIGSEGV]))
         .on_call(libc::SYS_ioctl, &ioctl.0)

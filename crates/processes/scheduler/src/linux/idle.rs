@@ -1,6 +1,5 @@
 //! What happens between turns, and while no thread can run.
 
-use std::io;
 use std::sync::atomic::Ordering;
 
 use seedlog_ptrace::numbers;
@@ -13,42 +12,23 @@ use super::tracee::is_asleep;
 use crate::Error;
 use crate::policy::STEP;
 
-/// The ID under which the sockets of the DNS relay are watched. No thread has it.
-const DNS_RELAY: i32 = 0;
 /// No wait of the driver is this long, unless it is for a lock that nothing will release.
 const MAX_DRIVER_WAIT: Nanos = 900 * SECOND;
 /// The longest real wait for something outside the run, between two looks at blocked threads.
 const MAX_REAL_WAIT: Nanos = 5 * MILLISECOND;
 
 impl Tracer {
-    /// Answers the DNS queries that have arrived, and watches for more.
-    pub fn watch_dns(&mut self) -> io::Result<()> {
-        let Some(relay) = self.namespaces.as_mut().and_then(|it| it.dns.as_mut()) else {
-            return Ok(());
-        };
-        relay.serve()?;
-        for listener in relay.listeners() {
-            self.epoll.remove(listener);
-            self.epoll.add(listener, libc::POLLIN, DNS_RELAY)?;
-        }
-        Ok(())
-    }
-
     /// Wakes the threads whose descriptors are ready. Returns whether there were any.
-    pub fn wake_ready_threads(&mut self) -> io::Result<bool> {
+    pub fn wake_ready_threads(&mut self) -> bool {
         self.poll_blocked_threads();
         let mut ready = self.epoll.take_ready();
-        if ready.contains(&DNS_RELAY) {
-            self.watch_dns()?;
-            ready.extend(self.epoll.take_ready());
-        }
         ready.retain(|id| self.threads.contains_key(id));
         ready.sort_by_key(|id| self.threads[id].key);
         for id in &ready {
             self.thread(*id).progress.has_watched_in_vain = false;
             self.policy.wake(*id);
         }
-        Ok(!ready.is_empty())
+        !ready.is_empty()
     }
 
     /// Returns whether a thread that was left in the kernel may continue by itself. The opening of
@@ -66,7 +46,7 @@ impl Tracer {
     pub fn pass_time(&mut self) -> Result<(), Error> {
         if !self.sockets.congested.is_empty() {
             self.flush_congested_sockets();
-            if self.wake_ready_threads()? {
+            if self.wake_ready_threads() {
                 return Ok(());
             }
         }

@@ -14,8 +14,9 @@ use std::sync::{Arc, Mutex, OnceLock};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::unistd::{Pid, setpgid};
 use seedlog_clock::lock;
-use seedlog_ptrace::procfs::Memory;
-use seedlog_ptrace::sys::{kill, wait};
+use seedlog_ptrace::procfs::kernel_release;
+use seedlog_ptrace::sys::{Request, kill, ptrace, wait};
+use seedlog_ptrace::vdso::{Patch, Patched};
 
 use super::arch::PATCH;
 use super::controller::Controller;
@@ -113,12 +114,15 @@ impl Drop for Running {
 /// process's open files, apart from the standard streams.
 pub fn start(settings: &Settings, work: &dyn Fn(&'static Controller)) -> Result<Running, Error> {
     let exclusion = ForkBlocker::exclude_all();
-    PATCH.as_ref().ok_or(Error::Platform)?;
+    let patch = PATCH.as_ref().ok_or(Error::Vdso)?;
+    if !sys::can_trap_counter() {
+        return Err(Error::Counter { kernel: kernel_release() });
+    }
     let (channel, other_end) = UnixStream::pair()?;
     let (reader, results) = io::pipe()?;
     let shared = Arc::new(SharedPage::new()?);
     let core = Core::least_used();
-    let launch = Launch { settings, work, results: &results, shared: shared.clone() };
+    let launch = Launch { settings, work, patch, results: &results, shared: shared.clone() };
     let process = sys::fork(|| {
         core.iter().for_each(|core| sys::pin_to(core.0));
         if let Err(error) = launch.run_first(other_end) {
@@ -154,22 +158,21 @@ fn release_descriptors(kept: &[RawFd]) -> io::Result<()> {
     Ok(())
 }
 
-/// Makes this process read the time from its own clock page. The harness inherits that.
-fn simulate_own_time() -> io::Result<()> {
-    let process = std::process::id().cast_signed();
-    let patch = PATCH.as_ref().ok_or(io::ErrorKind::Unsupported)?;
-    let memory = Memory::open(process)?;
-    let vdso = patch.locate(process)?;
-    memory.write(vdso.data, &clock::own_page_address().to_ne_bytes())?;
-    patch.apply(&vdso, &memory)?;
-    // A switch between threads with different settings would have to reprogram the processor.
-    sys::trap_counter();
-    Ok(())
+/// Makes a fork of this process read the time from its own clock page. A process cannot do that
+/// itself, because current kernels let only a tracer write its read-only pages.
+fn simulate_time_of(child: i32, patch: &Patch, vdso: &Patched) -> io::Result<()> {
+    ptrace(Request::Seize, child, 0)?;
+    ptrace(Request::Interrupt, child, 0)?;
+    while wait(child).is_err_and(|error| error.kind() == io::ErrorKind::Interrupted) {}
+    vdso.set_data(child, clock::own_page_address())?;
+    patch.apply(child, vdso)?;
+    ptrace(Request::Detach, child, 0)
 }
 
 struct Launch<'a> {
     settings: &'a Settings,
     work: &'a dyn Fn(&'static Controller),
+    patch: &'a Patch,
     results: &'a PipeWriter,
     shared: Arc<SharedPage>,
 }
@@ -190,7 +193,17 @@ impl Launch<'_> {
             Namespaces::enter(self.settings).map_err(|error| Error::Namespaces(error.to_string()))
         });
         let namespaces = namespaces.transpose()?;
-        reap(sys::fork(|| self.report(&self.run_tracer(channel, namespaces)))?);
+        let vdso = self.patch.locate(std::process::id().cast_signed())?;
+        let (mut is_patched, mut patched) = io::pipe()?;
+        let tracer = sys::fork(|| {
+            is_patched.read_exact(&mut [0]).expect("the first process writes a byte");
+            self.report(&self.run_tracer(channel, namespaces));
+        })?;
+        // The harness inherits the change.
+        simulate_time_of(tracer, self.patch, &vdso)
+            .map_err(|error| Error::Tracing(error.to_string()))?;
+        patched.write_all(&[0])?;
+        reap(tracer);
         Ok(())
     }
 
@@ -202,13 +215,19 @@ impl Launch<'_> {
         if let Ok((_, hard)) = getrlimit(Resource::RLIMIT_CORE) {
             let _ = setrlimit(Resource::RLIMIT_CORE, 0, hard);
         }
-        simulate_own_time()?;
+        // A switch between threads with different settings would have to reprogram the processor.
+        sys::trap_counter();
         let channel_number = channel.as_raw_fd();
         let (mut is_traced, mut traced) = io::pipe()?;
         let harness = sys::fork(|| {
             is_traced.read_exact(&mut [0]).expect("the tracer writes a byte");
-            sys::install_filter(&filter::build(self.settings))
-                .expect("the clock has checked seccomp");
+            if let Err(error) = sys::install_filter(&filter::build(self.settings)) {
+                return self.report(&Err(Error::Tracing(error.to_string())));
+            }
+            // Under Yama, the harness may read only the memory of its descendants.
+            if namespaces.is_none() {
+                sys::adopt_orphans();
+            }
             // The first stop gives this process its time.
             std::thread::yield_now();
             // A process ID that is the same with every seed would look like a constant.

@@ -90,7 +90,7 @@ impl Tracer {
         }
         let mut inherited = self.process_of(parent).inherited.clone();
         if process == self.harness {
-            inherited.command = std::mem::take(&mut self.thread(parent).next_command);
+            inherited.is_server = std::mem::take(&mut self.thread(parent).starts_server);
         } else if class != Class::Harness && procfs::namespaces_differ("net", parent, child) {
             self.note_unsupported(process, "network namespaces");
         }
@@ -113,8 +113,7 @@ impl Tracer {
         let id = self.thread(caller).process;
         let key = self.thread(caller).process_keys.draw();
         let process = self.process_of(caller);
-        let class =
-            if process.inherited.command.is_server { Class::Server } else { Class::Application };
+        let class = if process.inherited.is_server { Class::Server } else { Class::Application };
         process.inherited.handles_faults = false;
         process.memory = Rc::new(Memory::open(id)?);
         let vfork_parent = process.vfork_parent.take();
@@ -132,9 +131,6 @@ impl Tracer {
         self.prepare_program(id, class)?;
         let program = procfs::program(id);
         self.log(id, format_args!("runs {program}"));
-        if let Some(namespaces) = self.namespaces.as_mut().filter(|_| program == "java") {
-            namespaces.prepare_for_java();
-        }
         self.policy.charge(id, Work::Start);
         Ok(())
     }
@@ -147,7 +143,7 @@ impl Tracer {
             .write(auxiliary_value(id, libc::AT_RANDOM)?, &thread.entropy.bytes(AT_RANDOM_SIZE))?;
         let patch = PATCH.as_ref().ok_or(io::ErrorKind::Unsupported)?;
         let vdso = patch.locate(id)?;
-        patch.apply(&vdso, &memory)?;
+        patch.apply(id, &vdso)?;
         // They read it very often, with SIGSEGV blocked, and only for statistics.
         let is_mysql = class == Class::Server
             && ["mysqld", "mariadbd"].contains(&procfs::program(id).as_str());
@@ -165,7 +161,7 @@ impl Tracer {
             self.note_unsupported(id, "a seccomp filter that forbids prctl(PR_SET_TSC)");
         }
         self.process_of(id).inherited.page = page;
-        memory.write(vdso.data, &page.to_ne_bytes())
+        vdso.set_data(id, page)
     }
 
     pub fn forget_thread(&mut self, id: i32) {

@@ -15,7 +15,6 @@ mod calls;
 mod clock;
 mod controller;
 mod descriptors;
-mod dns;
 mod filter;
 mod idle;
 mod launch;

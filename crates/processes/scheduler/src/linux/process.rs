@@ -9,7 +9,6 @@ use seedlog_ptrace::procfs::Memory;
 use seedlog_ptrace::time::Nanos;
 
 use super::sys;
-use super::thread::Command;
 
 /// The writing end of a pipe that takes the place of a special file, such as a timerfd. The tracer
 /// recognizes the pipe by its inode, and writes to it to make it readable.
@@ -23,7 +22,7 @@ pub struct Substitute {
 pub struct Inherited {
     /// The address of its clock page.
     pub page: u64,
-    pub command: Command,
+    pub is_server: bool,
     /// The listener of the seccomp filter that isolates it.
     pub listener: Option<Rc<Substitute>>,
     /// Whether it has a handler for the signal by which the counter is emulated.

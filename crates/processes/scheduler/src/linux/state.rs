@@ -1,6 +1,6 @@
 //! The state of the tracer.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufWriter};
 use std::os::fd::RawFd;
@@ -9,14 +9,12 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use seedlog_clock::Peer;
 use seedlog_ptrace::procfs::{self, Descriptor, Memory};
 use seedlog_ptrace::time::{Nanos, from_duration};
 
 use super::clock::{Readings, SCRATCH};
 use super::namespaces::Namespaces;
 use super::process::{Process, Substitute};
-use super::protocol::Attempt;
 use super::sys::{self, Epoll, SharedPage};
 use super::thread::Thread;
 use crate::policy::{Policy, START};
@@ -80,24 +78,9 @@ pub struct Notification {
     pub is_received: bool,
 }
 
-/// An attempt, and the thread that waits for the decision on it.
-pub struct Question {
-    pub attempt: Attempt,
-    pub thread: Option<i32>,
-}
-
-#[derive(Default)]
-pub struct Observers {
-    pub questions: VecDeque<Question>,
-    /// The thread of the harness that serves them, while it waits.
-    pub server: Option<i32>,
-    /// The thread whose attempt it is deciding.
-    pub asking: Option<i32>,
-}
-
 /// A command's connection to a server outside the run.
 pub struct OutsideConnection {
-    pub peer: Peer,
+    pub peer: String,
     pub descriptor: Descriptor,
     /// The socket, as in `socket:[8712]`.
     pub target: PathBuf,
@@ -141,6 +124,7 @@ pub struct Tracer {
     pub channel: RawFd,
     pub entropy_seed: u64,
     pub namespaces: Option<Namespaces>,
+    pub uses_host_network: bool,
     /// It has the descriptors that threads wait for.
     pub epoll: Epoll,
     /// The device of files without an inode, such as an eventfd.
@@ -153,7 +137,6 @@ pub struct Tracer {
     pub timers: BTreeMap<i32, Timer>,
     pub signal_files: Vec<SignalFile>,
     pub notifications: Vec<Notification>,
-    pub observers: Observers,
     pub sockets: Sockets,
     /// When each file was last written, on the simulated wall clock.
     pub file_times: BTreeMap<FileId, Nanos>,
@@ -197,6 +180,7 @@ impl Tracer {
             channel,
             entropy_seed: derive(settings.seed, settings.entropy_salt),
             namespaces,
+            uses_host_network: settings.uses_host_network,
             anonymous_device: nix::sys::stat::fstat(&epoll.0)?.st_dev,
             epoll,
             receiver: None,
@@ -204,7 +188,6 @@ impl Tracer {
             timers: BTreeMap::new(),
             signal_files: Vec::new(),
             notifications: Vec::new(),
-            observers: Observers::default(),
             sockets: Sockets { listener_ports: first_port, ..Sockets::default() },
             file_times: BTreeMap::new(),
             blocked: BTreeSet::new(),
@@ -248,7 +231,7 @@ impl Tracer {
     }
 
     pub fn has_private_network(&self) -> bool {
-        self.namespaces.as_ref().is_some_and(|namespaces| namespaces.dns.is_some())
+        self.namespaces.as_ref().is_some_and(|namespaces| namespaces.has_private_network)
     }
 
     pub fn note(&mut self, disturbance: Disturbance) {

@@ -7,7 +7,6 @@
 use std::ffi::CStr;
 use std::io;
 use std::mem::zeroed;
-use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd, FromRawFd as _, OwnedFd, RawFd};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::ptr::{NonNull, null, null_mut};
@@ -125,27 +124,6 @@ pub fn mount(kind: &CStr, target: &CStr, flags: c_ulong, options: &CStr) -> io::
         .map(drop)
 }
 
-/// Returns the IPv4 addresses of this machine.
-pub fn interface_addresses() -> Vec<Ipv4Addr> {
-    let mut addresses = Vec::new();
-    let mut list = null_mut();
-    // SAFETY: The list is valid until it is freed, and the family tells the type of an address.
-    unsafe {
-        if libc::getifaddrs(&raw mut list) != 0 {
-            return addresses;
-        }
-        for entry in std::iter::successors(list.as_ref(), |entry| entry.ifa_next.as_ref()) {
-            let family = entry.ifa_addr.as_ref().map(|address| c_int::from(address.sa_family));
-            if family == Some(libc::AF_INET) {
-                let address = entry.ifa_addr.cast::<libc::sockaddr_in>().read_unaligned();
-                addresses.push(address.sin_addr.s_addr.to_ne_bytes().into());
-            }
-        }
-        libc::freeifaddrs(list);
-    }
-    addresses
-}
-
 /// Sets a property of a network interface. `value` is the union of `struct ifreq`.
 pub fn configure_interface(
     socket: &impl AsRawFd,
@@ -159,19 +137,6 @@ pub fn configure_interface(
     // SAFETY: The callers' requests only read the struct.
     check(unsafe { syscall(libc::SYS_ioctl, socket.as_raw_fd(), request, bytes.as_ptr()) })
         .map(drop)
-}
-
-/// Routes all IPv4 packets to the loopback interface, which drops those for other machines.
-pub fn add_default_route(socket: &impl AsRawFd) -> io::Result<()> {
-    // SAFETY: Zeros are valid for the struct, and the kernel only reads it and the name.
-    unsafe {
-        let mut route: libc::rtentry = zeroed();
-        route.rt_dst.sa_family = libc::AF_INET.try_into().expect("a family has 16 bits");
-        route.rt_flags = libc::RTF_UP;
-        route.rt_dev = c"lo".as_ptr().cast_mut();
-        check(syscall(libc::SYS_ioctl, socket.as_raw_fd(), libc::SIOCADDRT, &raw const route))
-            .map(drop)
-    }
 }
 
 /// Returns the cores on which this thread may run. The current one is first.
@@ -202,6 +167,19 @@ pub fn pin_to(core: usize) {
 pub fn disable_address_randomization() -> io::Result<()> {
     // SAFETY: The argument is a number.
     check(unsafe { libc::personality(from_int(libc::ADDR_NO_RANDOMIZE)) }).map(drop)
+}
+
+/// Returns whether reads of the processor's counter can be trapped.
+pub fn can_trap_counter() -> bool {
+    let mut mode: c_int = 0;
+    // SAFETY: The call writes one int.
+    unsafe { libc::prctl(libc::PR_GET_TSC, &raw mut mode) == 0 }
+}
+
+/// Makes this process the parent of the descendants that lose theirs.
+pub fn adopt_orphans() {
+    // SAFETY: The arguments are numbers.
+    unsafe { libc::prctl(libc::PR_SET_CHILD_SUBREAPER, 1_u64) };
 }
 
 pub fn trap_counter() {
@@ -298,6 +276,23 @@ pub fn receive_descriptor(socket: &impl AsRawFd) -> io::Result<OwnedFd> {
         }
         descriptor(control[2])
     }
+}
+
+/// Sends a message that has one descriptor to the peer of a socket.
+pub fn send_descriptor(socket: &impl AsRawFd, file: &impl AsRawFd) -> io::Result<()> {
+    let mut control = rights_message(file.as_raw_fd());
+    // SAFETY: The kernel only reads the header and these 24 bytes.
+    unsafe {
+        let mut message: libc::msghdr = zeroed();
+        message.msg_control = control.as_mut_ptr().cast();
+        message.msg_controllen = 24;
+        check(syscall(libc::SYS_sendmsg, socket.as_raw_fd(), &raw const message, 0)).map(drop)
+    }
+}
+
+/// Encodes a `struct cmsghdr` that passes a descriptor.
+pub fn rights_message(number: RawFd) -> [u64; 3] {
+    [20, from_int(libc::SOL_SOCKET) | from_int(libc::SCM_RIGHTS) << 32, from_int(number)]
 }
 
 pub fn interest(file: &impl AsRawFd, events: i16) -> pollfd {

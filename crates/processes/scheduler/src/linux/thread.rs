@@ -12,17 +12,16 @@ const THREADS: u64 = 1;
 const PROCESSES: u64 = 2;
 const ENTROPY: u64 = 3;
 
-/// What the harness has said about a command.
-#[derive(Clone, Copy, Default)]
-pub struct Command {
-    pub is_server: bool,
-    pub observer: Option<u64>,
-}
-
 /// A copy of a descriptor, and the events of `poll` that a thread waits for.
 pub struct Watch {
     pub file: File,
     pub events: i16,
+}
+
+pub struct NewDescriptor {
+    pub file: File,
+    /// Those of `dup3`.
+    pub flags: i32,
 }
 
 /// The state of one system call. It is handled again whenever its thread is woken.
@@ -43,8 +42,8 @@ pub struct Progress {
     /// Whether the delay of a send or a lock has passed, and how many bytes are written.
     pub is_charged: bool,
     pub written: u64,
-    /// Whether its observer has allowed it.
-    pub is_allowed: bool,
+    /// The descriptor that the listener has given it as its result.
+    pub new_descriptor: Option<NewDescriptor>,
     /// Whether the listener of a seccomp filter has yet to see it.
     pub needs_listener: bool,
     /// Whether it waits for the harness or for a child of `vfork`, which no signal interrupts.
@@ -69,8 +68,8 @@ pub struct Thread {
     pub may_have_signal: bool,
     /// A status of `waitpid` that is handled in its next turn.
     pub pending_status: Option<i32>,
-    /// For a thread of the harness, the command that it starts next.
-    pub next_command: Command,
+    /// For a thread of the harness, whether the command that it starts next is a server.
+    pub starts_server: bool,
 }
 
 impl Thread {
@@ -87,7 +86,7 @@ impl Thread {
             watches: Vec::new(),
             may_have_signal: false,
             pending_status: None,
-            next_command: Command::default(),
+            starts_server: false,
         }
     }
 }

@@ -46,12 +46,11 @@ impl Tracer {
     }
 
     fn run_harness(&mut self) -> Result<ExitStatus, Error> {
-        self.watch_dns()?;
         loop {
             if let Some(status) = self.harness_status {
                 return Ok(ExitStatus::from_raw(status));
             }
-            self.wake_ready_threads()?;
+            self.wake_ready_threads();
             match self.policy.choose() {
                 Some(timer @ ..0) => self.expire_timer(timer),
                 Some(thread) => self.run_turn(thread)?,

@@ -32,6 +32,7 @@ use crate::server::error::ServerError;
 pub use driver::{Driver, wall_clock};
 pub use proxy::{Backend, Injected, Proxy};
 pub use registry::{RegistryServer, RegistryTraffic};
+pub use socket::BrokerPorts;
 
 /// The options of `sim serve`.
 #[derive(Clone, Debug)]

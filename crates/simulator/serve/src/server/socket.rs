@@ -1,16 +1,17 @@
 //! The listeners of brokers, and the sockets of clients.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
+use seedlog_clock::lock;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
 use super::security::{Security, Stream};
@@ -66,12 +67,49 @@ pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     reserve(address)?.listen(1_024)
 }
 
+struct Handover {
+    is_up: watch::Receiver<bool>,
+    streams: UnboundedSender<std::net::TcpStream>,
+}
+
+/// Gives brokers the connections that were accepted for them elsewhere, such as in another network
+/// namespace. That saves a relay for each connection.
+#[derive(Clone, Default)]
+pub struct BrokerPorts(Arc<Mutex<BTreeMap<u16, Handover>>>);
+
+impl BrokerPorts {
+    pub(super) fn add(
+        &self,
+        port: u16,
+        is_up: watch::Receiver<bool>,
+    ) -> UnboundedReceiver<std::net::TcpStream> {
+        let (streams, receiver) = unbounded_channel();
+        lock(&self.0).insert(port, Handover { is_up, streams });
+        receiver
+    }
+
+    /// Returns whether a broker has a port, even if it is down.
+    #[must_use]
+    pub fn contains(&self, port: u16) -> bool {
+        lock(&self.0).contains_key(&port)
+    }
+
+    /// Returns a function that takes one connection for a port, if its broker is up.
+    #[must_use]
+    pub fn acceptor(&self, port: u16) -> Option<impl Fn(std::net::TcpStream) + Send + use<>> {
+        let ports = lock(&self.0);
+        let streams = ports.get(&port).filter(|port| *port.is_up.borrow())?.streams.clone();
+        Some(move |stream| drop(streams.send(stream)))
+    }
+}
+
 /// The port of one broker.
 pub struct Port<M> {
     pub id: PortId,
     pub address: SocketAddr,
     /// Whether the broker accepts connections. The task ends when the sender is dropped.
     pub is_up: watch::Receiver<bool>,
+    pub handed_over: UnboundedReceiver<std::net::TcpStream>,
     pub mailbox: mpsc::Sender<M>,
     /// The number of connections that the cluster has had.
     pub count: Arc<AtomicU32>,
@@ -87,6 +125,8 @@ impl<M: From<SocketEvent> + Send + 'static> Port<M> {
                 Ok(listener) => self.accept(listener).await,
                 Err(_) => tokio::time::sleep(RETRY_DELAY).await,
             }
+            // These are closed like the connections that the listener had not accepted yet.
+            while self.handed_over.try_recv().is_ok() {}
             let reserved = reserve(self.address);
             if self.is_up.has_changed().is_err()
                 || self.is_up.wait_for(|is_up| *is_up).await.is_err()
@@ -102,10 +142,13 @@ impl<M: From<SocketEvent> + Send + 'static> Port<M> {
             let accepted = tokio::select! {
                 biased;
                 _ = self.is_up.wait_for(|is_up| !is_up) => return,
-                accepted = listener.accept() => accepted,
+                accepted = listener.accept() => accepted.map(|(stream, _)| stream),
+                Some(stream) = self.handed_over.recv() => {
+                    stream.set_nonblocking(true).and_then(|()| TcpStream::from_std(stream))
+                }
             };
             // An error means that too many files are open, or that the client has already left.
-            let Ok((stream, _)) = accepted else {
+            let Ok(stream) = accepted else {
                 tokio::time::sleep(RETRY_DELAY).await;
                 continue;
             };

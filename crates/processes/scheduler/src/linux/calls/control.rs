@@ -2,15 +2,14 @@
 
 use std::io;
 
-use seedlog_ptrace::call::{Call, failure};
+use seedlog_ptrace::call::Call;
 use seedlog_ptrace::time::{MILLISECOND, to_duration};
 
 use super::{Handled, Outcome, SUCCESS};
 use crate::Activity;
-use crate::platform::protocol::{self, Access, Attempt};
-use crate::platform::state::{Question, Tracer};
+use crate::platform::protocol;
+use crate::platform::state::Tracer;
 use crate::platform::sys::{self, from_size};
-use crate::platform::thread::Command;
 use crate::policy::round_up;
 
 impl Tracer {
@@ -41,12 +40,10 @@ impl Tracer {
                 });
                 Ok(self.suspend(id))
             }
-            protocol::PREPARE_COMMAND => {
-                let observer = (second != 0).then_some(second);
-                self.thread(id).next_command = Command { is_server: first != 0, observer };
+            protocol::PREPARE_SERVER => {
+                self.thread(id).starts_server = true;
                 Ok(SUCCESS)
             }
-            protocol::NEXT_ATTEMPT => self.next_attempt(id, first != 0),
             protocol::USAGE => {
                 let others: i64 = self.processes.keys().copied().map(sys::cpu_time).sum();
                 self.usage.cpu_time =
@@ -60,29 +57,5 @@ impl Tracer {
             }
             _ => Ok(Outcome::Run),
         }
-    }
-
-    /// Shows an attempt to an observer. `thread` is released when that has decided.
-    pub(super) fn ask_observer(&mut self, observer: u64, access: Access, thread: Option<i32>) {
-        self.observers
-            .questions
-            .push_back(Question { attempt: Attempt { observer, access }, thread });
-        if let Some(server) = self.observers.server.take() {
-            self.release(server, None);
-        }
-    }
-
-    fn next_attempt(&mut self, id: i32, is_allowed: bool) -> Handled {
-        if let Some(asking) = self.observers.asking.take() {
-            self.threads.entry(asking).and_modify(|thread| thread.progress.is_allowed = is_allowed);
-            self.release(asking, (!is_allowed).then(|| failure(libc::ECONNREFUSED)));
-        }
-        let Some(Question { attempt, thread }) = self.observers.questions.pop_front() else {
-            self.observers.server = Some(id);
-            return Ok(self.suspend(id));
-        };
-        self.observers.asking = thread;
-        self.respond(id, &serde_json::to_vec(&attempt).map_err(io::Error::other)?)
-            .map(Outcome::Return)
     }
 }

@@ -1,4 +1,4 @@
-//! The times of files, and the paths that a command writes.
+//! The times of files.
 //!
 //! A file that has changed during the run has the simulated time of its last write, and a directory
 //! that of the last change to its entries. If the tracer has seen no such call, it has the time at
@@ -6,19 +6,17 @@
 
 use std::fs;
 use std::mem::offset_of;
-use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use nix::sys::stat::fstat;
 use seedlog_ptrace::call::Call;
 use seedlog_ptrace::numbers;
-use seedlog_ptrace::procfs::Memory;
+use seedlog_ptrace::procfs::{Memory, read_path};
 use seedlog_ptrace::time::{Format, SECOND};
-use seedlog_ptrace::writes::{read_path, written_path};
 
 use super::{Handled, Outcome, read_words};
-use crate::platform::protocol::Access;
+use crate::platform::filter::CHANGING;
 use crate::platform::state::{FileId, Tracer};
 use crate::platform::sys::{self, from_size};
 use crate::policy::Class;
@@ -32,9 +30,6 @@ const STAT_TIMES: [usize; 3] = [
     offset_of!(libc::stat, st_mtime) / 8,
     offset_of!(libc::stat, st_ctime) / 8,
 ];
-
-/// The flags with which opening a file can change a time.
-const CHANGING: i32 = libc::O_CREAT | libc::O_TRUNC;
 
 /// The position of a path among the arguments of a call.
 #[derive(Clone, Copy)]
@@ -132,7 +127,9 @@ impl Tracer {
     /// Returns a path that leads the tracer to the same file as it does a thread.
     fn path_of(&self, id: i32, call: &Call, argument: PathArgument) -> PathBuf {
         let (PathArgument::Plain(index) | PathArgument::At(index)) = argument;
-        let path = read_path(&self.memory(id), call.arguments[index]).unwrap_or_default();
+        let memory = self.memory(id);
+        let path = read_path(call.arguments[index], |address, bytes| memory.read(address, bytes));
+        let path = path.unwrap_or_default();
         let start = match argument {
             _ if path.is_absolute() => format!("/proc/{id}/root"),
             PathArgument::At(_) if call.int(index - 1) != libc::AT_FDCWD => {
@@ -154,11 +151,6 @@ impl Tracer {
 
     /// Handles a call that opens a file for writing, or changes the entries of a directory.
     pub(super) fn write_path(&mut self, id: i32, call: Call) -> Handled {
-        if let Some(observer) = self.process_of(id).inherited.command.observer
-            && let Some(path) = written_path(id, &call, &self.memory(id))
-        {
-            self.ask_observer(observer, Access::File(path.into_os_string().into_vec()), None);
-        }
         if self.thread(id).class == Class::Server {
             return Ok(Outcome::Run);
         }
@@ -185,9 +177,9 @@ impl Tracer {
         Ok(Outcome::Return(result))
     }
 
-    /// Handles `utimensat`, with which a command may set the time of a file to the present.
-    pub(super) fn touch(&mut self, id: i32, call: Call) -> Outcome {
-        self.set_file_time(&self.path_of(id, &call, PathArgument::At(1)));
+    /// Handles a call that sets the time of an existing file to the present.
+    pub(super) fn touch(&mut self, id: i32, call: Call, path: PathArgument) -> Outcome {
+        self.set_file_time(&self.path_of(id, &call, path));
         Outcome::Run
     }
 }

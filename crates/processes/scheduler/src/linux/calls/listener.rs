@@ -14,6 +14,7 @@ use super::{Handled, Outcome, SUCCESS, fail, read_bytes, read_int, read_words, w
 use crate::platform::descriptors::Substituted;
 use crate::platform::state::{Notification, Tracer};
 use crate::platform::sys::{self, to_size};
+use crate::platform::thread::NewDescriptor;
 use crate::platform::tracee::with_argument;
 
 /// The data of a stop that stands for a notification.
@@ -22,6 +23,7 @@ pub const LISTENER_MARK: i32 = 1;
 const RECEIVE: i32 = 0;
 const SEND: i32 = 1;
 const IS_VALID: i32 = 2;
+const ADD_DESCRIPTOR: i32 = 3;
 const FLAG_CONTINUE: i32 = 1;
 
 /// Encodes the instruction of a filter that returns an action.
@@ -57,6 +59,12 @@ impl Tracer {
         Ok(Outcome::Return(number))
     }
 
+    /// The listener needs a message only for its address, which a filter cannot read. Some clients
+    /// send each request with `sendmsg`, so this saves most notifications.
+    pub(super) fn concerns_listener(&self, id: i32, call: Call) -> bool {
+        call.number != libc::SYS_sendmsg || self.memory(id).words(call.arguments[1]) != Some([0])
+    }
+
     pub(super) fn notify_listener(&mut self, id: i32) -> Outcome {
         let listener = self.process_of(id).inherited.listener.clone();
         let Some(listener) = listener.filter(|listener| (&listener.writer).write(&[0]).is_ok())
@@ -68,7 +76,6 @@ impl Tracer {
             listener: listener.inode,
             is_received: false,
         });
-        self.thread(id).progress.needs_listener = false;
         self.suspend(id)
     }
 
@@ -93,8 +100,18 @@ impl Tracer {
                 thread,
                 is_finished.then(|| if error == 0 { value } else { failure(-error) }),
             );
+        } else if request == ADD_DESCRIPTOR {
+            // `struct seccomp_notif_addfd` has the ID, flags, the descriptor, its new number and
+            // its new flags. The harness always makes that number the result of the call.
+            let file = self.copy(id, read_int(&memory, address + 12)?)?;
+            let flags = read_int(&memory, address + 20)?;
+            self.notifications.remove(index);
+            self.thread(thread).progress.new_descriptor = Some(NewDescriptor { file, flags });
+            self.release(thread, None);
+        } else if request != IS_VALID {
+            return Ok(fail(libc::EINVAL));
         }
-        Ok(if matches!(request, SEND | IS_VALID) { SUCCESS } else { fail(libc::EINVAL) })
+        Ok(SUCCESS)
     }
 
     fn receive_notification(&mut self, id: i32, call: Call) -> Handled {

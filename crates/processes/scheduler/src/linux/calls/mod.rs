@@ -21,6 +21,7 @@ use seedlog_ptrace::call::{Call, failure};
 use seedlog_ptrace::numbers;
 use seedlog_ptrace::procfs::Memory;
 
+use self::files::PathArgument;
 pub use self::listener::LISTENER_MARK;
 use super::protocol;
 use super::state::Tracer;
@@ -79,6 +80,7 @@ pub const fn work_of(number: i64) -> Work {
     match number {
         libc::SYS_read
         | libc::SYS_write
+        | libc::SYS_pread64
         | libc::SYS_pwrite64
         | libc::SYS_unlinkat
         | libc::SYS_openat
@@ -111,7 +113,12 @@ impl Tracer {
         progress.started.get_or_insert(now);
         if let Some(result) = progress.result {
             return Ok(Outcome::Return(result));
-        } else if progress.needs_listener {
+        } else if let Some(new) = progress.new_descriptor.take() {
+            return Ok(match self.add_descriptor(id, &new) {
+                Ok(number) => Outcome::Return(number.cast_signed()),
+                Err(error) => fail(error.raw_os_error().ok_or(error)?),
+            });
+        } else if std::mem::take(&mut progress.needs_listener) && self.concerns_listener(id, call) {
             return Ok(self.notify_listener(id));
         }
         self.dispatch(id, call).or_else(|error| match error.raw_os_error() {
@@ -128,6 +135,7 @@ impl Tracer {
             libc::SYS_futex => self.futex(id, call),
             libc::SYS_read
             | libc::SYS_readv
+            | libc::SYS_preadv2
             | libc::SYS_recvfrom
             | libc::SYS_recvmsg
             | libc::SYS_recvmmsg
@@ -138,7 +146,12 @@ impl Tracer {
             | libc::SYS_sendto
             | libc::SYS_sendmsg
             | libc::SYS_pwrite64
+            | libc::SYS_pwritev
+            | libc::SYS_pwritev2
+            | libc::SYS_ftruncate
+            | libc::SYS_fallocate
             | numbers::SENDFILE => self.write(id, call),
+            libc::SYS_splice | libc::SYS_tee => self.splice(id, call),
             numbers::POLL | libc::SYS_ppoll => self.poll(id, call),
             numbers::SELECT | libc::SYS_pselect6 => self.select(id, call),
             numbers::EPOLL_WAIT | libc::SYS_epoll_pwait | libc::SYS_epoll_pwait2 => {
@@ -196,7 +209,11 @@ impl Tracer {
             libc::SYS_sched_getaffinity | libc::SYS_getcpu => self.describe_cpus(id, call),
             libc::SYS_sched_setaffinity => Ok(SUCCESS),
             libc::SYS_mmap => self.map_stack(id, call),
-            libc::SYS_utimensat => Ok(self.touch(id, call)),
+            libc::SYS_pread64 | libc::SYS_preadv if self.thread(id).class != Class::Server => {
+                self.read(id, call)
+            }
+            libc::SYS_utimensat => Ok(self.touch(id, call, PathArgument::At(1))),
+            libc::SYS_truncate => Ok(self.touch(id, call, PathArgument::Plain(0))),
             numbers::ALARM | libc::SYS_setitimer | libc::SYS_getitimer => self.use_alarm(id, call),
             libc::SYS_timer_create => self.create_posix_timer(id, call),
             libc::SYS_timerfd_create => self.create_timer_file(id, call),

@@ -6,11 +6,10 @@ use std::os::unix::fs::MetadataExt as _;
 
 use seedlog_ptrace::call::Call;
 use seedlog_ptrace::numbers;
-use seedlog_ptrace::time::{Format, Nanos};
+use seedlog_ptrace::time::{Format, Nanos, SECOND};
 
 use super::wait::Waiting;
 use super::{Handled, Outcome, SUCCESS, invalid_argument, read_bytes, read_words, write_bytes};
-use crate::platform::dns::LOOKUP_TIMEOUT;
 use crate::platform::state::Tracer;
 use crate::platform::sys::{self, to_size};
 use crate::platform::thread::Watch;
@@ -33,6 +32,9 @@ fn count_of(argument: i32) -> io::Result<usize> {
         .map(to_size)
         .ok_or_else(invalid_argument)
 }
+
+/// The real time that the lookup of a name may take. It takes no simulated time.
+const LOOKUP_TIMEOUT: Nanos = 2 * SECOND;
 
 impl Tracer {
     fn is_lookup(&self, watch: &Watch) -> bool {

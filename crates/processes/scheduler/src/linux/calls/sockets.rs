@@ -1,27 +1,24 @@
 //! Ports, connections, and the bytes that TCP holds back.
 
-use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
-use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use seedlog_clock::Peer;
 use seedlog_ptrace::call::{Call, failure};
+use seedlog_ptrace::network::{Address, MAX_ADDRESS_SIZE};
 use seedlog_ptrace::procfs::{Descriptor, Memory};
 use seedlog_ptrace::time::{MILLISECOND, Nanos, to_duration};
-use seedlog_ptrace::writes::resolve;
 use socket2::SockRef;
 
 use super::{Handled, Outcome, SUCCESS, fail, read_bytes, read_int};
 use crate::Disturbance;
-use crate::platform::protocol::Access;
 use crate::platform::state::{MAX_REPORTED, OutsideConnection, Tracer};
-use crate::platform::{dns, sys};
+use crate::platform::sys;
 use crate::policy::Class;
 
+const DNS_PORT: u16 = 53;
 /// The C library asks these for names, or sends logs to them.
 const SYSTEM_SOCKETS: [&str; 6] =
     ["/dev/log", "/run/systemd", "/var/lib/sss", "/run/nscd", "/var/run/nscd", "/run/avahi-daemon"];
@@ -34,30 +31,16 @@ const PORT_COUNT: u16 = 14_000;
 /// The longest real wait for TCP. It delays an acknowledgment by at most 200 ms.
 const TCP_TIMEOUT: Nanos = 500 * MILLISECOND;
 
-/// Reads the address of `bind` or `connect`. An abstract name has `@` for each zero.
-fn address_of(memory: &Memory, call: &Call) -> Option<Peer> {
-    let length = usize::try_from(call.int(2)).ok()?.min(128);
-    let bytes = read_bytes(memory, call.arguments[1], length).ok()?;
-    let (family, rest) = bytes.split_first_chunk()?;
-    let path = |bytes: &[u8]| Some(Peer::Unix(OsStr::from_bytes(bytes).into()));
-    let host = match i32::from(u16::from_ne_bytes(*family)) {
-        libc::AF_INET => IpAddr::from(*rest.get(2..)?.first_chunk::<4>()?),
-        libc::AF_INET6 => IpAddr::from(*rest.get(6..)?.first_chunk::<16>()?),
-        libc::AF_UNIX if rest.first() == Some(&0) => {
-            return path(&Vec::from_iter(
-                rest.iter().map(|&byte| if byte == 0 { b'@' } else { byte }),
-            ));
-        }
-        libc::AF_UNIX => return path(rest.split(|byte| *byte == 0).next()?),
-        _ => return None,
-    };
-    Some(Peer::Internet(SocketAddr::new(host, u16::from_be_bytes(*rest.first_chunk()?))))
+/// Reads the address of `bind` or `connect`.
+fn address_of(memory: &Memory, call: &Call) -> Option<Address> {
+    let length = usize::try_from(call.int(2)).ok()?.min(MAX_ADDRESS_SIZE);
+    Address::decode(&read_bytes(memory, call.arguments[1], length).ok()?)
 }
 
 /// Returns the same path for every name of a socket.
 fn canonical(thread: i32, path: &Path) -> PathBuf {
-    let absolute = resolve(thread, libc::AT_FDCWD, path.into());
-    absolute.and_then(|path| path.canonicalize().ok()).unwrap_or_else(|| path.into())
+    let absolute = Path::new(&format!("/proc/{thread}/cwd")).join(path);
+    absolute.canonicalize().unwrap_or_else(|_| path.into())
 }
 
 fn is_local(host: IpAddr) -> bool {
@@ -136,7 +119,7 @@ impl Tracer {
     pub(super) fn bind(&mut self, id: i32, call: Call) -> Handled {
         let Some(address) = address_of(&self.memory(id), &call) else { return Ok(Outcome::Run) };
         let socket = self.copy(id, call.int(0))?;
-        if let Peer::Internet(address) = address
+        if let Address::Internet(address) = address
             && address.port() == 0
             && self.has_private_network()
         {
@@ -147,7 +130,7 @@ impl Tracer {
         } else if let error @ ..0 = self.thread(id).tracee.execute(call)? {
             return Ok(Outcome::Return(error));
         }
-        if let Peer::Unix(path) = address {
+        if let Address::Path(path) | Address::Abstract(path) = address {
             self.sockets.paths.insert(canonical(id, &path));
         } else if prepare_tcp(&socket) {
             self.sockets.ports.extend(local_address(&socket).map(|address| address.port()));
@@ -158,24 +141,15 @@ impl Tracer {
     pub(super) fn connect(&mut self, id: i32, call: Call) -> Handled {
         let socket = self.copy(id, call.int(0))?;
         match address_of(&self.memory(id), &call) {
-            Some(Peer::Internet(address)) => {
+            Some(Address::Internet(address)) => {
                 let address = SocketAddr::new(address.ip().to_canonical(), address.port());
                 self.connect_to_port(id, call, &socket, address)
             }
-            Some(Peer::Unix(path)) => self.connect_to_path(id, call, &socket, path),
-            Some(_) | None => Ok(Outcome::Run),
+            Some(Address::Path(path) | Address::Abstract(path)) => {
+                self.connect_to_path(id, call, &socket, &path)
+            }
+            None => Ok(Outcome::Run),
         }
-    }
-
-    /// Returns whether a thread now waits for the decision of its observer.
-    fn awaits_permission(&mut self, id: i32, access: Access) -> bool {
-        let observer = self.process_of(id).inherited.command.observer;
-        let Some(observer) = observer.filter(|_| !self.thread(id).progress.is_allowed) else {
-            return false;
-        };
-        self.ask_observer(observer, access, Some(id));
-        self.suspend(id);
-        true
     }
 
     fn is_isolated(&mut self, id: i32) -> bool {
@@ -191,11 +165,11 @@ impl Tracer {
     ) -> Handled {
         let is_isolated = self.is_isolated(id);
         let can_leave = !is_isolated && !self.has_private_network();
-        if !prepare_tcp(socket) || address.port() == dns::PORT {
-            if can_leave && address.port() == dns::PORT {
+        if !prepare_tcp(socket) || address.port() == DNS_PORT {
+            if can_leave && address.port() == DNS_PORT {
                 self.sockets.lookups.insert(socket.metadata()?.ino());
                 // A resolver that uses epoll gets its response in real time.
-                self.add_outside_connection(id, call, Peer::Internet(address));
+                self.add_outside_connection(id, call, address.to_string());
             }
             return Ok(Outcome::Run);
         }
@@ -204,10 +178,8 @@ impl Tracer {
         // The harness also connects to the addresses of isolated networks.
         let is_inside = is_isolated
             || ((is_local || is_harness) && self.sockets.ports.contains(&address.port()));
-        if !is_inside && self.awaits_permission(id, Access::Internet(address)) {
-            return Ok(Outcome::Wait);
-        } else if !is_inside && !is_local && can_leave {
-            self.add_outside_connection(id, call, Peer::Internet(address));
+        if !is_inside && !is_local && can_leave {
+            self.add_outside_connection(id, call, address.to_string());
             return Ok(Outcome::Run);
         }
         if self.has_private_network()
@@ -220,33 +192,34 @@ impl Tracer {
             sys::is_ready(socket, libc::POLLOUT, TCP_TIMEOUT);
         }
         if !is_inside && can_leave && SockRef::from(socket).peer_addr().is_ok() {
-            self.add_outside_connection(id, call, Peer::Internet(address));
+            self.add_outside_connection(id, call, address.to_string());
         }
         Ok(Outcome::Return(result))
     }
 
-    fn connect_to_path(&mut self, id: i32, call: Call, socket: &File, path: PathBuf) -> Handled {
-        if self.is_isolated(id) || self.sockets.paths.contains(&canonical(id, &path)) {
+    fn connect_to_path(&mut self, id: i32, call: Call, socket: &File, path: &Path) -> Handled {
+        let is_self_contained = self.is_isolated(id) && !self.uses_host_network;
+        if is_self_contained || self.sockets.paths.contains(&canonical(id, path)) {
             return Ok(Outcome::Run);
         }
         let is_of_system = SYSTEM_SOCKETS.iter().any(|prefix| path.starts_with(prefix));
-        let name = path.clone().into_os_string().into_vec();
-        if !is_of_system && self.awaits_permission(id, Access::UnixSocket(name)) {
-            return Ok(Outcome::Wait);
-        }
         let result = self.thread(id).tracee.execute(call)?;
         if result == 0 && is_of_system {
             self.sockets.lookups.insert(socket.metadata()?.ino());
         } else if result == 0 {
-            self.add_outside_connection(id, call, Peer::Unix(path));
+            self.add_outside_connection(
+                id,
+                call,
+                path.to_string_lossy().escape_debug().to_string(),
+            );
         }
         Ok(Outcome::Return(result))
     }
 
     /// The harness holds the clock while it waits for a server. A command cannot say when it does.
-    fn add_outside_connection(&mut self, id: i32, call: Call, peer: Peer) {
+    fn add_outside_connection(&mut self, id: i32, call: Call, peer: String) {
         self.sockets.has_outside_peer = true;
-        self.note(Disturbance::OutsideServer { address: peer.to_string() });
+        self.note(Disturbance::OutsideServer { address: peer.clone() });
         let thread = self.thread(id);
         let descriptor = Descriptor { process: thread.process, number: call.int(0) };
         if thread.class != Class::Harness
@@ -270,7 +243,7 @@ impl Tracer {
             }
             let open_time = to_duration(now - std::mem::replace(&mut connection.seen_open, now));
             if self.usage.outside_servers.len() < MAX_REPORTED {
-                *self.usage.outside_servers.entry(connection.peer.to_string()).or_default() +=
+                *self.usage.outside_servers.entry(connection.peer.clone()).or_default() +=
                     open_time;
             }
             true

@@ -187,17 +187,20 @@ impl Tracer {
         mut file: &File,
         address: u64,
         length: u64,
+        offset: Option<u64>,
     ) -> Handled {
         let copy = format!("/proc/self/fd/{}", file.as_raw_fd());
         let path = fs::read_link(&copy).unwrap_or_default();
         let Some(content) = self.generated_content(id, &path.to_string_lossy(), &copy) else {
             return Ok(Outcome::Run);
         };
-        let position = file.stream_position()?;
+        let position = offset.map_or_else(|| file.stream_position(), Ok)?;
         let rest = content.as_bytes().get(to_size(position)..).unwrap_or_default();
         let count = from_size(rest.len()).min(length);
         write_bytes(&self.memory(id), address, &rest[..to_size(count)])?;
-        file.seek(SeekFrom::Start(position + count))?;
+        if offset.is_none() {
+            file.seek(SeekFrom::Start(position + count))?;
+        }
         Ok(Outcome::Return(count.cast_signed()))
     }
 }

@@ -37,8 +37,34 @@ fn message_flags(call: &Call) -> i32 {
     }
 }
 
+/// Returns where a call reads, unless that is the position of its file.
+fn offset_of(call: &Call) -> Option<u64> {
+    let has_offset =
+        matches!(call.number, libc::SYS_pread64 | libc::SYS_preadv | libc::SYS_preadv2);
+    Some(call.arguments[3]).filter(|offset| has_offset && *offset != u64::MAX)
+}
+
+/// Returns the number of bytes for which a call with `MSG_WAITALL` waits.
+fn awaited_length(memory: &Memory, call: &Call) -> io::Result<u64> {
+    match call.number {
+        _ if message_flags(call) & libc::MSG_WAITALL == 0 => Ok(0),
+        libc::SYS_recvfrom => Ok(call.arguments[2]),
+        _ => {
+            let [_, _, vector, count] = read_words(memory, call.arguments[1])?;
+            let buffers = read_vector(memory, vector.cast_unsigned(), count.cast_unsigned())?;
+            Ok(buffers.iter().fold(0, |sum, buffer| buffer.length.saturating_add(sum)))
+        }
+    }
+}
+
 fn may_block(file: &File, call: &Call) -> bool {
-    message_flags(call) & libc::MSG_DONTWAIT == 0 && !flags_of(file).contains(OFlag::O_NONBLOCK)
+    let forbids_waiting = match call.number {
+        libc::SYS_preadv2 | libc::SYS_pwritev2 => call.int(5) & libc::RWF_NOWAIT != 0,
+        libc::SYS_splice => call.int(5).cast_unsigned() & libc::SPLICE_F_NONBLOCK != 0,
+        libc::SYS_tee => call.int(3).cast_unsigned() & libc::SPLICE_F_NONBLOCK != 0,
+        _ => message_flags(call) & libc::MSG_DONTWAIT != 0,
+    };
+    !forbids_waiting && !flags_of(file).contains(OFlag::O_NONBLOCK)
 }
 
 fn is_stream(file: &File) -> bool {
@@ -134,7 +160,9 @@ impl Tracer {
             return Ok(Outcome::Run);
         };
         let mut buffer = Buffer { address: call.arguments[1], length: call.arguments[2] };
-        if call.number == libc::SYS_readv && kind != Kind::Socket {
+        let has_vector =
+            matches!(call.number, libc::SYS_readv | libc::SYS_preadv | libc::SYS_preadv2);
+        if has_vector && kind != Kind::Socket {
             let vector = read_vector(&self.memory(id), buffer.address, buffer.length)?;
             let Some(first) = vector.into_iter().find(|part| part.length > 0) else {
                 return Ok(Outcome::Run);
@@ -142,14 +170,17 @@ impl Tracer {
             buffer = first;
         }
         let Buffer { address, length } = buffer;
-        let awaits_all = call.number == libc::SYS_recvfrom && call.int(3) & libc::MSG_WAITALL != 0;
+        let offset = offset_of(&call);
+        let awaited = awaited_length(&self.memory(id), &call)?;
         match kind {
             _ if call.number == libc::SYS_read && length == 0 => Ok(Outcome::Run),
             Kind::Entropy => self.read_entropy(id, address, length),
             Kind::Generated if self.thread(id).class != Class::Harness => {
-                self.read_generated(id, &file, address, length)
+                self.read_generated(id, &file, address, length, offset)
             }
             Kind::Regular | Kind::Generated => Ok(Outcome::Run),
+            // The kernel rejects an offset for the other kinds.
+            _ if offset.is_some() => Ok(Outcome::Run),
             Kind::Pipe
                 if let Some(outcome) = self.read_timer_file(id, file_id.inode, &file, address) =>
             {
@@ -161,7 +192,9 @@ impl Tracer {
             {
                 Ok(outcome)
             }
-            Kind::Socket if awaits_all && lacks_bytes(&file, length) && may_block(&file, &call) => {
+            Kind::Socket
+                if awaited > 1 && lacks_bytes(&file, awaited) && may_block(&file, &call) =>
+            {
                 let deadline = self.socket_deadline(id, &file, libc::POLLIN);
                 Ok(self.back_off(id, deadline, libc::EAGAIN))
             }
@@ -169,6 +202,17 @@ impl Tracer {
                 self.run_when_ready(id, call, file, libc::POLLIN)
             }
         }
+    }
+
+    /// Waits until the source of `splice` or `tee` has bytes, and its destination has room.
+    pub(super) fn splice(&mut self, id: i32, call: Call) -> Handled {
+        let source = self.copy(id, call.int(0))?;
+        if !sys::is_ready(&source, libc::POLLIN, 0) {
+            return self.run_when_ready(id, call, source, libc::POLLIN);
+        }
+        let destination = call.int(if call.number == libc::SYS_splice { 2 } else { 1 });
+        let destination = self.copy(id, destination)?;
+        self.run_when_ready(id, call, destination, libc::POLLOUT)
     }
 
     /// Returns whether a thread now waits before it sends or connects.

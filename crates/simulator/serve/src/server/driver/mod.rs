@@ -22,7 +22,7 @@ use tokio::task::JoinHandle;
 
 use self::idle::Order;
 use super::security::Security;
-use super::socket::{self, Port, SocketEvent};
+use super::socket::{self, BrokerPorts, Port, SocketEvent};
 use crate::min_bytes;
 use crate::recording::Recorder;
 use crate::rule::Control;
@@ -90,6 +90,7 @@ pub struct Driver {
     pub session: Session,
     /// The outputs that no socket or message is waiting for, if the session is observed.
     pub unhandled: Vec<Output>,
+    pub ports: BrokerPorts,
     placement: Placement,
     mailbox: (mpsc::Sender<Message>, mpsc::Receiver<Message>),
     clock: Clock,
@@ -164,13 +165,14 @@ impl Driver {
     }
 
     fn boot(setup: &Setup, placement: Placement, clock: Clock) -> Result<Driver, ServerError> {
-        let wall = Timestamp(wall_clock().0 + millis(clock.skipped()));
+        let wall = wall_clock();
         let started = clock.now();
         let session = Session::boot(setup, wall, false).map_err(ServerError::Boot)?;
         let now = session.run.world.now();
         Ok(Driver {
             session,
             unhandled: Vec::new(),
+            ports: BrokerPorts::default(),
             placement,
             mailbox: mpsc::channel(),
             clock,
@@ -265,14 +267,14 @@ impl Driver {
         let failed = |error| socket::bind_error(address, error, "--port (0 picks free ports)");
         let socket = socket::listen(address).map_err(failed)?;
         let address = socket.local_addr().map_err(failed)?;
-        self.clock.add_server(address.port());
         let id = (index, broker);
         let (sender, is_up) = watch::channel(true);
         let mailbox = self.mailbox();
         let count = Arc::clone(&self.connections);
         let security = self.security.clone();
-        let task =
-            tokio::spawn(Port { id, address, is_up, mailbox, count, security }.serve(socket));
+        let handed_over = self.ports.add(address.port(), is_up.clone());
+        let port = Port { id, address, is_up, handed_over, mailbox, count, security };
+        let task = tokio::spawn(port.serve(socket));
         let host = &self.placement.advertised;
         let listener = self.listeners.entry(index).or_default();
         let endpoint = Endpoint { host: Arc::clone(host), port: address.port() };

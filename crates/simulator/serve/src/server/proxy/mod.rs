@@ -160,6 +160,7 @@ impl Proxy {
             let listener = socket::listen(address).map_err(failed)?;
             let address = listener.local_addr().map_err(failed)?;
             let port = Port {
+                handed_over: tokio::sync::mpsc::unbounded_channel().1,
                 id: (index, node.0.cast_unsigned()),
                 address,
                 is_up: self.is_listening.subscribe(),
