@@ -103,7 +103,8 @@ impl Files {
         let drafts = written.iter().map(|path| path.with_extension("new"));
         // A crash during the first start can leave the draft of `format`.
         written.extend(Vec::from_iter(drafts.filter(|path| !path.ends_with("format.new"))));
-        let has_content = |path: &PathBuf| path.metadata().is_ok_and(|found| found.len() > 0);
+        let has_content =
+            |path: &PathBuf| path.metadata().is_ok_and(|found| found.is_file() && found.len() > 0);
         let entries = std::fs::read_dir(root).ok()?.flatten().map(|entry| entry.path());
         let deleted = entries.filter(|path| path.to_string_lossy().ends_with(DELETE_SUFFIX));
         written.into_iter().find(has_content).or(deleted.min())
