@@ -24,7 +24,7 @@ EXIT_CODES = {"violated": 1, "error": 2, "undecided": 3, "held": 0}
 SUMMARY_BYTES = 1_000_000
 REPORT_CHARACTERS = 20_000
 ERROR_LINES = 30
-# Ubuntu 24.04 sets it to 1, which keeps `isolate` from working.
+# Ubuntu 24.04 sets it to 1, which keeps trials from having namespaces.
 RESTRICTION = Path("/proc/sys/kernel/apparmor_restrict_unprivileged_userns")
 
 

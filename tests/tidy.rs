@@ -358,7 +358,6 @@ fn large_modules_have_no_import_cycles_inside() {
     let parents = [
         ("runtime/src", "cli"),
         ("runtime/src", "security"),
-        ("crates/processes/clock/src", "linux"),
         ("crates/processes/isolation/src", "linux"),
         ("crates/simulator/cluster/src", "scenario"),
     ];

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::fs::File;
-use std::io::{ErrorKind, IsTerminal, Write as _};
+use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Once;
 
@@ -279,46 +279,12 @@ fn reject_recording(path: &Path) -> Result<(), RecordingError> {
     Ok(())
 }
 
-/// Returns whether the user at the terminal lets the application connect to a server.
-#[expect(clippy::disallowed_methods, reason = "it waits for the user")]
-fn is_allowed(server: &str) -> bool {
-    if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
-        return false;
-    }
-    eprint!(
-        "Let the application connect to {server}? It may get thousands of requests, which the \
-         test does not judge. [y/N] "
-    );
-    // A read goes on after Ctrl-C, because that signal is caught.
-    let reader = std::thread::spawn(|| std::io::stdin().lines().next());
-    while !reader.is_finished() {
-        if progress::is_interrupted() {
-            return false;
-        }
-        std::thread::sleep(std::time::Duration::from_millis(20));
-    }
-    let Ok(Some(Ok(line))) = reader.join() else { return false };
-    ["y", "yes"].contains(&line.trim().to_lowercase().as_str())
-}
-
-/// Runs a test, and again if the user allows the servers that it has refused.
-fn search_with_consent(test: &mut Test, args: &TestArgs) -> Result<Outcome, CommandError> {
-    loop {
-        args.record.iter().try_for_each(|path| test.start_recording(path))?;
-        let outcome = with_console(args.verbose, |console| {
-            search(test, args.replay.is_some(), args.html.is_some(), console)
-        });
-        let outcome = outcome.map_err(CommandError::Test)?;
-        let servers = outcome.undeclared_servers();
-        if servers.is_empty()
-            || progress::is_interrupted()
-            || !servers.iter().all(|server| is_allowed(server))
-        {
-            return Ok(outcome);
-        }
-        warn(&format!("starting again with --ignore-call {}", servers.join(" --ignore-call ")));
-        test.options.ignore_call.extend_from_slice(servers);
-    }
+fn run(test: &mut Test, args: &TestArgs) -> Result<Outcome, CommandError> {
+    args.record.iter().try_for_each(|path| test.start_recording(path))?;
+    let outcome = with_console(args.verbose, |console| {
+        search(test, args.replay.is_some(), args.html.is_some(), console)
+    });
+    outcome.map_err(CommandError::Test)
 }
 
 /// Prints the report of a recorded test, and returns the exit code of its verdict.
@@ -371,7 +337,7 @@ pub fn command(args: &TestArgs, words: &[OsString]) -> Result<u8, CommandError> 
     if args.is_try {
         return try_once(&test, args, &output);
     }
-    let mut outcome = match search_with_consent(&mut test, args) {
+    let mut outcome = match run(&mut test, args) {
         Err(_) if progress::is_interrupted() => {
             warn("sim: interrupted");
             return Ok(progress::INTERRUPTED);

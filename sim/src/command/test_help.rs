@@ -17,7 +17,6 @@ Usage: sim test [OPTIONS] -- COMMAND   Test a command, such as python billing.py
        sim init -- COMMAND             Write seedlog.toml for a command
 
   --try              Send one input, and show what it causes
-  --isolate          Redirect addresses such as kafka:9092, and block the rest
   --input TOPIC      What it reads; also --output [default: discovered]
   --value TEMPLATE   A valid input with a unique ID, such as '{\"id\":\"{token}\"}'
   --schema FILE      The Avro, Protobuf or JSON Schema of the inputs
@@ -59,7 +58,7 @@ Exit codes:
 
 Examples:
   sim test -- python billing.py
-  sim test --isolate --mysql schema.sql --redis -- java -jar shop.jar
+  sim test --mysql schema.sql --redis -- java -jar shop.jar
   sim test --input orders --check './list-paid {dir}/db' -- ./pay {dir}/db
   sim test billing.toml --faults load,deploys --claim lost=0,duplicated=0
   sim test --replay billing-1.toml";
@@ -75,7 +74,7 @@ struct Group {
 const GROUPS: &[Group] = &[
     Group {
         heading: "Start the application",
-        options: "try isolate image env env-file template setup instances liveness",
+        options: "try image env env-file template setup instances liveness writable no-isolation",
     },
     Group {
         heading: "Describe its inputs",
@@ -185,7 +184,8 @@ mod tests {
     #[test]
     fn each_option_is_in_a_group_and_the_groups_are_in_order() {
         let mut command = with_details(TestArgs::augment_args(Command::new("test")));
-        for option in command.get_arguments().filter(|option| !option.is_positional()) {
+        let is_listed = |option: &&clap::Arg| !option.is_positional() && !option.is_hide_set();
+        for option in command.get_arguments().filter(is_listed) {
             assert!(option.get_help_heading().is_some(), "add {option:?} to GROUPS");
         }
         let long = command.render_long_help().to_string();

@@ -1,9 +1,7 @@
 //! What the commands besides the application may connect to, and what they inherit.
 
 use std::fs;
-use std::io::Write as _;
 use std::net::TcpListener;
-use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -33,7 +31,8 @@ impl Server {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         listener.set_nonblocking(true).expect("it is open");
         let address = listener.local_addr().expect("it is bound").to_string();
-        let script = format!("(exec 3<>/dev/tcp/{}); true", address.replace(':', "/"));
+        let script =
+            format!("(echo POST /a HTTP/1.1 >/dev/tcp/{}); true", address.replace(':', "/"));
         fs::write(directory.join("connect"), script).expect("the file is writable");
         Server { listener, address }
     }
@@ -54,14 +53,13 @@ fn test(directory: &Path, keys: &str, options: &[&str]) -> (Option<i32>, String)
 fn no_command_reaches_an_undeclared_server() {
     let directory = project("commands-undeclared");
     let server = Server::start(&directory);
-    let fix = format!("--ignore-call {}", server.address);
-    for keys in COMMANDS {
-        expect(test(&directory, keys, &[]), 2, &fix);
+    let port = server.address.rsplit(':').next().expect("it has a port");
+    let refusal = format!("localhost:{port}");
+    for (keys, code) in COMMANDS.into_iter().zip([0, 3, 3, 3, 3, 2]) {
+        expect(test(&directory, keys, &["--try"]), code, &refusal);
     }
-    expect(test(&directory, COMMANDS[0], &["--try", "--clock", "real"]), 2, &fix);
-    // `sim init` uses a private network if it can.
     let init = ["init", "--setup", "bash connect; false", "--", "sh", "billing"];
-    expect(run(&directory, &init), 2, "setup");
+    expect(run(&directory, &init), 2, &refusal);
     assert_eq!(server.connections(), 0);
 }
 
@@ -70,41 +68,11 @@ fn a_command_reaches_a_declared_server() {
     let directory = project("commands-declared");
     let server = Server::start(&directory);
     let service = format!("ledger={}", server.address);
-    for option in
-        [["--ignore-call", &server.address], ["--tcp", &service], ["--check", "bash connect"]]
-    {
+    for option in [["--ignore-call", &server.address], ["--tcp", &service]] {
         let options = [&["--try", "--reset", "bash connect"], &option[..]].concat();
         expect(test(&directory, COMMANDS[0], &options), 0, "topic invoices");
         assert!(server.connections() >= 2, "{option:?}");
     }
-}
-
-#[test]
-fn the_check_reaches_a_server_of_the_application() {
-    let directory = project("commands-checked");
-    let server = Server::start(&directory);
-    let options = ["--try", "--", "sh", "billing", "calls", &server.address];
-    expect(test(&directory, COMMANDS[2], &options), 0, "topic invoices");
-    assert!(server.connections() >= 2);
-}
-
-#[test]
-fn a_second_server_of_a_store_is_refused_at_any_port_or_socket() {
-    if Command::new("redis-server").arg("--version").output().is_err() {
-        writeln!(std::io::stderr(), "skipped: redis-server is missing").expect("it is writable");
-        return;
-    }
-    let directory = project("commands-store");
-    let server = Server::start(&directory);
-    // Nothing shows what this server is, and the check does not declare it.
-    expect(test(&directory, COMMANDS[0], &["--check", "bash connect", "--redis"]), 2, "{redis}");
-    assert_eq!(server.connections(), 0);
-    let socket = UnixListener::bind(directory.join("redis.sock")).expect("the path is free");
-    socket.set_nonblocking(true).expect("it is open");
-    fs::write(directory.join("connect"), "redis-cli -s redis.sock flushdb")
-        .expect("it is writable");
-    expect(test(&directory, COMMANDS[1], &["--redis"]), 2, "--redis: --reset tried to connect");
-    assert!(socket.accept().is_err());
 }
 
 #[test]

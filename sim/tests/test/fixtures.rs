@@ -45,7 +45,7 @@ fn one_process_builds_the_records_of_a_step() {
         let test = "[test]\ncommand = 'sh billing'\noutput = 'invoices'\ncount = 6\n\
                     [[test.step]]\ntopic = 'orders'\ncommand = 'sh records'\n";
         fs::write(directory.join("test.toml"), [test, KILL].concat()).expect("it is writable");
-        run(&directory, &["test", "--replay", "test.toml"])
+        run(&directory, &["test", "--replay", "test.toml", "--writable", "."])
     };
     let script = r#"echo >>starts; while read -r line; do echo "{\"value\":$line}"; done"#;
     expect(replay(script), 0, "held");

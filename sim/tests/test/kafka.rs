@@ -127,12 +127,11 @@ fn a_fault_that_a_proxy_cannot_cause_is_named_and_undecided() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_connection_without_the_proxy_stops_the_test_before_any_input() {
+fn the_address_of_the_cluster_leads_to_the_proxy() {
     let Some(cluster) = Cluster::start() else { return };
-    let arguments = ["--", "kcat", "-b", &cluster.bootstrap, "-C", "-t", "orders"];
-    let (code, output) = finish(cluster.test("kafka-bypass", &arguments));
-    let is_refused = output.contains("without the proxy, which the test refused");
-    assert!(code == Some(2) && is_refused, "{output}");
+    let arguments = ["--", &format!("kcat -b {} -L; false", cluster.bootstrap)];
+    let (_, output) = finish(cluster.test("kafka-bypass", &arguments));
+    assert!(output.contains("led to Kafka"), "{output}");
 }
 
 #[test]

@@ -18,6 +18,7 @@ mod findings;
 mod fixtures;
 #[cfg(target_os = "linux")]
 mod init;
+#[cfg(target_os = "linux")]
 mod isolation;
 mod kafka;
 #[cfg(target_os = "linux")]
@@ -36,7 +37,10 @@ mod verdicts;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::LazyLock;
 use std::time::Duration;
+
+use seedlog_isolation::{Unavailable, check_containers};
 
 /// Starts two children that write their process IDs to a file. One leaves the process group, and
 /// clears its environment.
@@ -58,14 +62,18 @@ fn sim(directory: &Path) -> Command {
     sim
 }
 
+/// Starts a test whose commands can leave files in their working directory.
 fn start(directory: &Path, args: &[&str]) -> Child {
-    let topics = ["--input", "orders", "--output", "invoices"];
-    sim(directory).arg("test").args(topics).args(args).spawn().expect("sim starts")
+    let options = ["--input", "orders", "--output", "invoices", "--writable", "."];
+    let isolation = (!cfg!(target_os = "linux")).then_some("--no-isolation");
+    sim(directory).arg("test").args(options).args(isolation).args(args).spawn().expect("sim starts")
 }
 
-/// Returns whether this system forbids private networks, and says so.
+/// Returns whether this system forbids namespaces, and says so.
 fn skip_without_namespaces() -> bool {
-    let Err(error) = seedlog_isolation::Network::check() else { return false };
+    static SUPPORT: LazyLock<Result<(), Unavailable>> =
+        LazyLock::new(|| check_containers(&directory("support")));
+    let Err(error) = &*SUPPORT else { return false };
     writeln!(std::io::stderr(), "skipped on this system: {error}").expect("stderr is writable");
     true
 }
@@ -180,7 +188,7 @@ fn the_report_names_another_address_that_the_application_uses() {
     let port = elsewhere.local_addr().expect("it is bound").port();
     let command = format!("bash -c 'exec 3<>/dev/tcp/127.0.0.1/{port}; sleep 60'");
     let (code, output) = finish(start(&directory("peers"), &["--budget", "5s", "--", &command]));
-    let expected = format!("to the undeclared server 127.0.0.1:{port}");
+    let expected = format!("tried localhost:{port}");
     assert!(code == Some(3) && output.contains(&expected), "{output}");
 }
 

@@ -23,7 +23,8 @@ fn write(directory: &Path, tables: &[&str]) {
 
 fn replay(directory: &Path, tables: &[&str]) -> (Option<i32>, String) {
     write(directory, &[tables, &[KILL]].concat());
-    run(directory, &["test", "--replay", "test.toml", "--reruns", "1", "--html", "page.html"])
+    let options = ["--reruns", "1", "--html", "page.html", "--writable", "."];
+    run(directory, &[&["test", "--replay", "test.toml"], &options[..]].concat())
 }
 
 #[test]

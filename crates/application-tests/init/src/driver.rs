@@ -7,7 +7,6 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use seedlog_isolation::Network;
 use seedlog_sim_test::{
     Console, Effects, FirstRun, FirstRunError, SearchOptions, Spec, Test, first_run,
     image_variables,
@@ -89,6 +88,13 @@ fn save(path: &Path, text: &str, draft: &Draft) -> Result<(), Error> {
     draft.files.iter().try_for_each(|(other, content)| create(other.as_ref(), content))
 }
 
+/// Returns the only option of a run that its test file cannot have.
+fn isolation_of(options: &Options) -> SearchOptions {
+    let mut search = SearchOptions::default();
+    search.no_isolation = options.no_isolation;
+    search
+}
+
 /// Checks the options that may have secrets, as a test of their own.
 fn given_test(options: &Options) -> Result<Test, FirstRunError> {
     let Options { mut command, env, input_http, value, key, header, reset, postgres, .. } =
@@ -97,7 +103,7 @@ fn given_test(options: &Options) -> Result<Test, FirstRunError> {
     let postgres = postgres.map(|_| String::new());
     let spec =
         Spec { command, env, input_http, value, key, header, reset, postgres, ..Spec::default() };
-    let mut search = SearchOptions::default();
+    let mut search = isolation_of(options);
     search.env_file.clone_from(&options.env_file);
     search.setup.clone_from(&options.setup);
     if options.compose.is_empty() {
@@ -120,6 +126,7 @@ fn describe(run: &FirstRun) -> String {
 /// Runs the application until the planner has finished, and returns the number of its starts.
 fn explore(
     planner: &mut Planner<'_>,
+    options: &Options,
     current: &Path,
     interview: &mut Interview<'_>,
 ) -> Result<usize, Error> {
@@ -134,7 +141,7 @@ fn explore(
         save(&path, &draft.text(&str::to_owned), &draft)?;
         let activity = format!("waiting for the outputs of {title}");
         let in_run = Console { progress: &|_| (console.progress)(&activity), ..*console };
-        let test = Test::with_options(Some(&path), Spec::default(), SearchOptions::default());
+        let test = Test::with_options(Some(&path), Spec::default(), isolation_of(options));
         // Even SIGKILL then leaves no secret, and a directory only if the run needs other files.
         let _ = fs::remove_file(&path).and_then(|()| fs::remove_dir(&scratch.0));
         let goes_on = match test.map_err(Into::into).and_then(|test| first_run(&test, &in_run)) {
@@ -168,7 +175,6 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
     if path.symlink_metadata().is_ok() {
         return Err(Error::Exists(path.into()));
     }
-    Network::check()?;
     let given = given_test(options)?;
     let current = std::env::current_dir().map_err(|error| write_error(path, error))?;
     let project = (!options.compose.is_empty())
@@ -208,7 +214,7 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
         console: &console,
         add_secret: &|value| secrets::add_typed(&mut secrets.borrow_mut(), value),
     };
-    let starts = explore(&mut planner, &current, &mut interview)?;
+    let starts = explore(&mut planner, options, &current, &mut interview)?;
     let Spec { command, env, input_http, value, key, header, reset, .. } =
         given.spec_without_secrets();
     let command = if project.is_some() { Vec::new() } else { command };

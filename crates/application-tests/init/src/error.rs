@@ -11,8 +11,6 @@ use crate::draft::MARK;
 pub enum Error {
     #[error("{0} exists; run it with `sim test`, or remove it to start again")]
     Exists(PathBuf),
-    #[error("nothing was run, because `sim init` always isolates the application; {0}")]
-    NoIsolation(#[from] seedlog_isolation::Unavailable),
     #[error("{path}: cannot be written: {error}")]
     Write { path: PathBuf, error: std::io::Error },
     #[error("--compose: {0}")]

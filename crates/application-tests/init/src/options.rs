@@ -86,6 +86,13 @@ pub struct Options {
     /// The application's clock.
     #[arg(long)]
     pub clock: Option<ClockKind>,
+    /// A file or a directory whose changes are kept. Can be repeated.
+    #[arg(long, value_name = "PATH")]
+    pub writable: Vec<String>,
+    /// Run the command with access to your servers and files, on a system that cannot isolate it.
+    #[arg(long)]
+    #[serde(skip)]
+    pub no_isolation: bool,
     /// Whether it may ask questions if it runs on a terminal.
     #[arg(skip)]
     #[serde(skip)]

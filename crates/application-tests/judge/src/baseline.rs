@@ -164,8 +164,6 @@ pub struct Baseline {
     pub loses_without_faults: bool,
     /// Whether it works next to another copy of itself.
     pub can_coexist: bool,
-    /// A port on which every instance listens.
-    pub fixed_port: Option<u16>,
     /// The groups that had the same name in both runs.
     pub stable_groups: BTreeSet<Name>,
     pub timing: Timing,
@@ -321,7 +319,6 @@ impl Baseline {
             buffers,
             loses_without_faults,
             can_coexist: true,
-            fixed_port: None,
             stable_groups: &groups[0] & &groups[1],
             timing: Timing::of(runs[0], count).max(Timing::of(runs[1], count)),
         })

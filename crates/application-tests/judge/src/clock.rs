@@ -39,7 +39,7 @@ pub struct ClockUsage {
     /// The duration of the trial in real time. On its own clock, it took `real + skipped`.
     pub real: Duration,
     pub skipped: Duration,
-    /// Whether every connection and every written file was seen, and not only a sample.
+    /// Whether every connection and every written file was seen.
     pub is_traced: bool,
     /// The time skipped per unit of CPU time, at the end of a complete run without faults.
     pub idle_speed: Option<u32>,

@@ -1,7 +1,6 @@
 //! The jobs of a trial, and its results.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -127,9 +126,7 @@ impl Miss {
 /// What the operating system shows of the application in a run without faults.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Observations {
-    /// The addresses that it connects to, other than the cluster's.
-    pub peers: BTreeSet<SocketAddr>,
-    /// The files that it writes outside the directories of the trial.
+    /// The files that it writes, and that outlast the trial.
     pub files: BTreeSet<PathBuf>,
     /// The values of `--output-file` that a run without faults suggests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -4,11 +4,12 @@ use std::fmt::Display;
 
 use seedlog_clock::Clock;
 use seedlog_image::installed_engines;
-use seedlog_isolation::Network;
+use seedlog_isolation::{Support, check_containers};
 use seedlog_stores::{InitialData, PRODUCTS, Product, Settings, StoreError};
 
+use crate::clock::ClockKind;
 use crate::process::{SocketThread, Workspace};
-use crate::search::Console;
+use crate::search::{Console, self_test};
 
 /// A part of `sim test`, and whether it works here.
 #[derive(Debug)]
@@ -28,11 +29,28 @@ impl Capability {
     }
 }
 
-fn try_images(is_interrupted: fn() -> bool) -> Capability {
-    match Workspace::new(is_interrupted) {
-        Ok(workspace) => Capability::new("images", Network::check_containers(&workspace.directory)),
-        failure => Capability::new("images", failure),
-    }
+/// Returns `clock`, `isolation`, `namespaces` and `images`.
+fn try_trials(console: &Console<'_>) -> Vec<Capability> {
+    let workspace = match Workspace::new(console.is_interrupted) {
+        Ok(workspace) => workspace,
+        Err(error) => {
+            let names = ["clock", "isolation", "namespaces", "images"];
+            return names.map(|name| Capability::new::<()>(name, Err(&error))).into();
+        }
+    };
+    let support = Support::detect(&workspace.directory.join("check"));
+    let clock = self_test(ClockKind::Simulated, support.is_ok(), console);
+    let isolation = match &support {
+        Ok(_) => clock.clone().or_else(|_| self_test(ClockKind::Real, true, console)),
+        Err(problem) => Err(format!("{problem}; tests need --no-isolation here")),
+    };
+    let namespaces = support.and_then(|support| support.namespace_problem.map_or(Ok(()), Err));
+    vec![
+        Capability::new("clock", clock),
+        Capability::new("isolation", isolation),
+        Capability::new("namespaces", namespaces),
+        Capability::new("images", check_containers(&workspace.directory)),
+    ]
 }
 
 fn try_store(product: &Product, is_interrupted: fn() -> bool) -> Result<(), StoreError> {
@@ -40,7 +58,7 @@ fn try_store(product: &Product, is_interrupted: fn() -> bool) -> Result<(), Stor
     store.start_trial(&Clock::real()).map(drop)
 }
 
-/// Traces a process, creates a private network and a container, and starts each store.
+/// Runs a trial, creates a container, and starts each store.
 pub fn capabilities(console: &Console<'_>) -> Vec<Capability> {
     let engine = installed_engines()
         .into_iter()
@@ -49,12 +67,8 @@ pub fn capabilities(console: &Console<'_>) -> Vec<Capability> {
     let untested = engine.ok().map(|name| {
         format!("{name} is in PATH, but no engine was asked; to check, run `{name} info`")
     });
-    let mut all = vec![
-        Capability::new("clock", Clock::simulated()),
-        Capability::new("isolation", Network::check()),
-        try_images(console.is_interrupted),
-        Capability { untested, ..Capability::new("image-names", engine) },
-    ];
+    let mut all = try_trials(console);
+    all.push(Capability { untested, ..Capability::new("image-names", engine) });
     let sockets = SocketThread::start();
     let _runtime = sockets.as_ref().map(SocketThread::enter);
     for product in PRODUCTS.iter().take_while(|_| !(console.is_interrupted)()) {

@@ -82,10 +82,6 @@ fn new_draft(options: &Options) -> Draft {
     let mut draft = Draft::default();
     draft.notes.push("`sim test` runs this file, and checks that no input is lost.".into());
     draft.test.set_list("command", &options.command);
-    draft
-        .test
-        .set("isolate", true)
-        .comment("The application reaches only the servers of the test.");
     let count = draft.test.set("count", u32::try_from(COUNT).unwrap_or(u32::MAX));
     count.comment(
         "The number of inputs. Each has a unique number in place of {token} or in {uuid}.",

@@ -41,7 +41,7 @@ fn failed<'a>(run: &'a Finished, runs: &[Finished]) -> Option<&'a Check> {
         && simulated.any(|other| time_to_pass(other) > run.idle.max(other.observations.clock.real));
     at_rest(run)
         .find(|check| check.failure.is_some())
-        .filter(|_| !was_too_short && !history.has_refused_connection())
+        .filter(|_| !was_too_short && !history.has_refusal())
 }
 
 fn has_passed(runs: &[Finished]) -> bool {

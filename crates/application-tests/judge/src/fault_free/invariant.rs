@@ -13,7 +13,7 @@ use crate::undecided::{ReasonId, UndecidedReason};
 /// Returns whether a run has waited as long as the simulated clock has shown to be necessary.
 fn has_waited(run: &Finished, runs: &[Finished]) -> bool {
     !matches!(run.end, End::Aborted(_))
-        && !run.history.has_refused_connection()
+        && !run.history.has_refusal()
         && (run.history.clock.is_simulated()
             || runs.iter().all(|other| other.history.evaluations.longest_repair <= run.idle))
 }

@@ -37,9 +37,7 @@ fn later_copies(history: &History, input: usize) -> impl Iterator<Item = &Trace>
 
 /// Returns whether a run has ended without an obstacle that could explain missing outputs.
 fn is_undisturbed(run: &Finished) -> bool {
-    !matches!(run.end, End::Aborted(_))
-        && run.observations.exits == 0
-        && !run.history.has_refused_connection()
+    !matches!(run.end, End::Aborted(_)) && run.observations.exits == 0 && !run.history.has_refusal()
 }
 
 /// The last inputs of a partition, none of which had any effect.

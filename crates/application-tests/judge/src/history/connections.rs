@@ -1,11 +1,12 @@
 //! The connections that commands have tried apart from those to placeholders.
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Display, Formatter};
 
 use serde::{Deserialize, Serialize};
 
 use super::{History, Name};
-use crate::undecided::ReasonId;
+use crate::undecided::{ReasonId, UndecidedReason};
 
 /// Limits the list for an application that takes its addresses from the inputs.
 const MAX_ATTEMPTS_PER_OUTCOME: usize = 32;
@@ -141,6 +142,7 @@ pub struct Connection {
     pub kind: StaticText,
     pub request: Option<RequestLine>,
     pub outcome: ConnectionOutcome,
+    /// It is false only in older recordings.
     pub is_isolated: bool,
     /// The options that would give it a server of the test.
     pub next_step: String,
@@ -179,9 +181,10 @@ impl Connection {
 
     /// Says that it was refused.
     pub fn refusal(&self) -> String {
-        let process = self.process.as_deref().unwrap_or("--reset, --check or --send-command");
+        let process =
+            self.process.as_deref().unwrap_or("a command of the setup, a step or a check");
         if self.is_isolated {
-            return format!("{process} tried {self}, which --isolate refused");
+            return format!("{process} tried {self}, which the test refused");
         }
         format!(
             "{process} tried to connect to the undeclared server {}, which the test refused",
@@ -211,9 +214,48 @@ impl Display for Connection {
     }
 }
 
+/// A change to a file that has failed only because the test protects the user's files.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+pub struct RefusedWrite {
+    pub path: String,
+    /// The value of `--writable` that would allow it.
+    pub writable: String,
+}
+
+impl RefusedWrite {
+    pub const PURPOSE: &str = "if it cannot write in {dir} or $TMPDIR, and may change your files";
+
+    /// Names the option that resolves its refusal.
+    pub fn advice(&self) -> String {
+        format!("{}, pass --writable {}", RefusedWrite::PURPOSE, self.writable)
+    }
+}
+
+impl Display for RefusedWrite {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "a command tried to change {}, which the test refused", self.path)
+    }
+}
+
+/// Says what was refused that may have been for an output, and which options resolve that.
+pub fn describe_refusals<'a>(
+    connections: &'a [Connection],
+    writes: &'a BTreeSet<RefusedWrite>,
+) -> impl Iterator<Item = UndecidedReason> + 'a {
+    let connections = connections.iter().filter(|attempt| attempt.is_obstacle()).map(|attempt| {
+        attempt.refusal_id().with(format!("{}; {}", attempt.refusal(), attempt.advice()))
+    });
+    let writes = writes.iter().map(|write| format!("{write}; {}", write.advice()));
+    connections.chain(writes.map(|text| ReasonId::RefusedWrite.with(text)))
+}
+
 impl History {
     /// Returns whether the test itself may have kept the application from writing an output.
-    pub fn has_refused_connection(&self) -> bool {
-        self.connections.iter().any(Connection::is_obstacle)
+    pub fn has_refusal(&self) -> bool {
+        self.connections.iter().any(Connection::is_obstacle) || !self.refused_writes.is_empty()
+    }
+
+    pub fn refusals(&self) -> impl Iterator<Item = UndecidedReason> {
+        describe_refusals(&self.connections, &self.refused_writes)
     }
 }

@@ -35,7 +35,10 @@ use seedlog::time::Instant;
 use serde::{Deserialize, Serialize};
 
 pub use self::commits::CommitIndex;
-pub use self::connections::{Connection, ConnectionOutcome, HostPort, RequestLine, TrialServer};
+pub use self::connections::{
+    Connection, ConnectionOutcome, HostPort, RefusedWrite, RequestLine, TrialServer,
+    describe_refusals,
+};
 pub use self::errors::ErrorCounts;
 pub use self::evaluations::{BadRows, Evaluations, RestCheck};
 pub use self::extra::{ExtraKind, ExtraRecord};

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Batch, Check, Client, Commit, Connection, DatabaseFacts, DirectServer, Doubt, ErrorCounts,
-    Evaluations, Event, ExtraRecord, Hang, Log, Logged, Name, Partition, Reader, RequestKind,
-    ServerRole, Signature, Steps, TopicTraffic, TransactionEnd, WrittenFile,
+    Evaluations, Event, ExtraRecord, Hang, Log, Logged, Name, Partition, Reader, RefusedWrite,
+    RequestKind, ServerRole, Signature, Steps, TopicTraffic, TransactionEnd, WrittenFile,
 };
 use crate::clock::ClockKind;
 use crate::instance::Instance;
@@ -35,6 +35,7 @@ pub struct Observed {
     pub has_outside_server: bool,
     /// What commands have tried to reach, apart from the addresses of placeholders.
     pub connections: Vec<Connection>,
+    pub refused_writes: BTreeSet<RefusedWrite>,
     /// When the first of those was refused that may have been for an output.
     pub refused_at: Option<Instant>,
     pub traffic: TopicTraffic,

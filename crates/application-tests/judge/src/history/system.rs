@@ -61,8 +61,8 @@ impl WrittenFile {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub enum DirectServer {
     Waived,
-    /// `--check` connects to it too.
+    /// `--check` connects to it too. Only older recordings have this.
     Checked,
-    /// It is a container engine, in which the application may run.
+    /// It is a container engine, in which the application may run. The same applies.
     Containers,
 }

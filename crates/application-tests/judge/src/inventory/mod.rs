@@ -5,11 +5,11 @@
 
 mod gap;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 pub use self::gap::{ExtraWrites, Gap};
-use crate::history::Connection;
+use crate::history::{Connection, RefusedWrite, describe_refusals};
 use crate::scope::{Scope, Subject};
 use crate::undecided::UndecidedReason;
 
@@ -74,6 +74,7 @@ pub struct Inventory {
     pub entries: BTreeMap<Subject, Status>,
     /// What isolated commands have tried to reach. A refused connection may be a write.
     pub connections: Vec<Connection>,
+    pub refused_writes: BTreeSet<RefusedWrite>,
 }
 
 impl Inventory {
@@ -98,6 +99,7 @@ impl Inventory {
 
     pub fn merge(&mut self, other: Inventory) {
         other.connections.iter().for_each(|attempt| attempt.add_to(&mut self.connections));
+        self.refused_writes.extend(other.refused_writes);
         other.entries.into_iter().for_each(|(subject, status)| self.add(subject, status));
     }
 
@@ -107,11 +109,7 @@ impl Inventory {
             let Status::Unknown(gap) = status else { return None };
             Some(gap.id().with(format!("{subject} {}", status.describe(subject))))
         });
-        let refused = self.connections.iter().filter(|attempt| attempt.is_obstacle());
-        let refusals = refused.map(|attempt| {
-            attempt.refusal_id().with(format!("{}; {}", attempt.refusal(), attempt.advice()))
-        });
-        refusals.chain(writes)
+        describe_refusals(&self.connections, &self.refused_writes).chain(writes)
     }
 }
 

@@ -141,6 +141,7 @@ impl<'a> Survey<'a> {
             bad_record_periods: history.bad_record_periods(),
             inventory: Inventory {
                 connections: history.connections.clone(),
+                refused_writes: history.refused_writes.clone(),
                 ..Inventory::default()
             },
         };

@@ -37,13 +37,12 @@ catalog! {
     "[`sim init`](sim-init.md) solves many problems of this kind." {
         KeepsExiting: "The application exits again and again before it finishes a record.",
             "Fix the quoted error. Pass a missing variable with `--env`, and a missing database \
-             with an option such as `--postgres schema.sql`. If a port is in use, pass \
-             `--isolate`.";
+             with an option such as `--postgres schema.sql`.";
         InstanceNotStarted: "One of the application's instances did not start.",
-            "Look for its error in the log. If two instances need the same port, pass `--isolate`.";
+            "Look for its error in the log.";
         NeverConnected: "The application never connected to the test's brokers.",
             "It probably does not read `KAFKA_BOOTSTRAP_SERVERS`. Set the variable that it reads, \
-             as in `--env 'BROKERS={bootstrap}'`. For a hard-coded address, pass `--isolate`.";
+             as in `--env 'BROKERS={bootstrap}'`.";
         SlowStart: "The application was still using the CPU, and had not connected yet.",
             "Build the application before the test, and run the built program.";
         LoginFailed: "The TLS handshake or the SASL login with the test's brokers failed.",
@@ -53,13 +52,15 @@ catalog! {
             "The report's `hint` row says what went wrong, such as a request for TLS. Change that \
              setting of the application for the test.";
         MissingServer:
-            "Under `--isolate`, the application tried to reach a server that the test lacks.",
+            "A command tried to reach a server that the test lacks.",
             "Add that server with the option in the message. If the application works without it \
              and writes nothing there that matters, pass `--host HOST=ignore`.";
+        RefusedWrite: "A command tried to change one of your files, and the test refused that.",
+            "This happens [without namespaces](sim-test-isolation.md#files). Let it write in \
+             `{dir}` or `$TMPDIR`, or pass `--writable PATH` to let it change those files.";
         UndeclaredServer:
-            "The application tried to connect to a real server, and the test refused that.",
-            "[Add that server to the test](sim-test-dependencies.md#undeclared-servers). \
-             `--ignore-call` lets thousands of unjudged requests reach the real one.";
+            "In a recording of an older version, the test refused a connection to a real server.",
+            "Run the test again.";
         ContainerEngine: "The application runs in a container that kills and pauses do not reach.",
             "Pass its image to [`--image`](../how-to/test-an-image.md) instead of starting a \
              container.";
@@ -313,7 +314,7 @@ catalog! {
         NoEarlyCommit: "A kill waited for a commit that comes before its outputs, and none did.",
             "If you have fixed that early commit, search again without `--replay`.";
         NoSecondInstance: "Two instances of the application cannot run at once.",
-            "For a fixed port, pass `--isolate`. For a locked file, put `{instance}` in its path. \
+            "For a locked file, put `{instance}` in its path. \
              If you never run two instances, pass `--skip pause`.";
         NoTakeover: "A fault needed another instance, and none started in time.",
             "Look in the log for why the second instance failed. On a busy machine, lower \

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use seedlog::time::Instant;
 use seedlog_sim_live::Control;
+use seedlog_sim_live::server::BrokerPorts;
 
 use crate::history::{History, Name, Partition};
 use crate::inputs::Input;
@@ -57,6 +58,11 @@ pub trait Cluster {
     /// Returns the bootstrap servers for an instance. A `slot` belongs to one running instance at a
     /// time. `port` is that of the first broker, or 0.
     fn listen(&mut self, slot: usize, instance: &Name, port: u16) -> Result<String, ClusterError>;
+
+    /// Returns the brokers that can take a connection which was accepted elsewhere.
+    fn ports(&self) -> BrokerPorts {
+        BrokerPorts::default()
+    }
 
     /// Begins to write records, each exactly once.
     fn write(&mut self, records: &[Input]);

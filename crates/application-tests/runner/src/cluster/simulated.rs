@@ -15,7 +15,7 @@ use seedlog_clock::Clock;
 use seedlog_logins::ClusterLogins;
 use seedlog_sim_check::TransactionOutcome;
 use seedlog_sim_cluster::scenario::script::Role;
-use seedlog_sim_live::server::{Driver, RegistryServer};
+use seedlog_sim_live::server::{BrokerPorts, Driver, RegistryServer};
 use seedlog_sim_live::{Control, Observed, Output, Stage, checkers};
 
 use super::error::ClusterError;
@@ -183,6 +183,10 @@ impl Cluster for SimulatedCluster<'_> {
 
     fn listen(&mut self, slot: usize, instance: &Name, port: u16) -> Result<String, ClusterError> {
         self.driver.listen(slot + 1, Some(instance.clone()), port).map_err(ClusterError::Start)
+    }
+
+    fn ports(&self) -> BrokerPorts {
+        self.driver.ports.clone()
     }
 
     fn write(&mut self, records: &[Input]) {

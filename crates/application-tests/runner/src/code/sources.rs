@@ -162,12 +162,20 @@ impl Sources {
         matching.next().filter(|_| matching.next().is_none()).cloned()
     }
 
-    /// Returns the project's file for each path in a log that has one.
-    pub fn mentioned_in(&self, log: &[Note], images: &[&Image]) -> BTreeMap<String, String> {
+    /// Returns the project's file for each path in a log that has one. The commands may have run
+    /// in a `copy`, which stands for `/`.
+    pub fn mentioned_in(
+        &self,
+        log: &[Note],
+        images: &[&Image],
+        copy: Option<&Path>,
+    ) -> BTreeMap<String, String> {
         let frames = log.iter().flat_map(|note| frames::in_text(&note.message));
         let paths = BTreeSet::from_iter(frames.map(|frame| frame.path)).into_iter();
         let files = paths.filter_map(|path| {
-            let mentioned = Path::new(&path);
+            let in_copy = copy.and_then(|copy| Path::new(&path).strip_prefix(copy).ok());
+            let original = in_copy.map(|rest| Path::new("/").join(rest));
+            let mentioned = original.as_deref().unwrap_or(Path::new(&path));
             let searched = if mentioned.is_absolute() { images } else { &[] };
             let file = match searched.iter().find_map(|image| image.locate(mentioned)) {
                 Some(copy) => self.original_of(&copy)?,

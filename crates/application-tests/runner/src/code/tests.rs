@@ -52,7 +52,7 @@ fn a_place_needs_exactly_one_file_of_the_project() {
         process: "app".into(),
         message: format!("{}:1", path.display()),
     });
-    let found = Sources::new(&root.join("src")).mentioned_in(&log, &[]);
+    let found = Sources::new(&root.join("src")).mentioned_in(&log, &[], None);
     assert_eq!(Vec::from_iter(found.into_values()), ["src/app.py"]);
 }
 

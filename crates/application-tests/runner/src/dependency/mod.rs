@@ -79,6 +79,16 @@ pub fn check_services(test: &Test) -> Result<(), DependencyError> {
     Ok(())
 }
 
+/// Gives a proxy a connection that was accepted elsewhere.
+pub type Acceptor = Arc<dyn Fn(TcpStream) + Send + Sync>;
+
+/// The two ways in which a client reaches a proxy.
+#[derive(Clone)]
+pub struct Entrance {
+    pub address: SocketAddr,
+    pub acceptor: Acceptor,
+}
+
 struct Dependency {
     classifier: Arc<Classifier>,
     framing: Arc<dyn Framing>,
@@ -91,7 +101,7 @@ struct Dependency {
 impl Dependency {
     fn of_store(server: &tables::Server, test: &Test, inputs: &Inputs) -> Dependency {
         let mut framing = server.store.framing();
-        if !server.store.checks_logins() && (test.options.isolate || !test.spec.allow_remote) {
+        if !server.store.checks_logins() && (test.is_isolated() || !test.spec.allow_remote) {
             framing = Arc::new(SameUser(framing));
         }
         Dependency {
@@ -211,15 +221,17 @@ impl Proxies {
         self.traffic.lock().refusal.clone().map_or(Ok(()), Err)
     }
 
-    /// Returns the addresses of the proxies that `listen` has started, by their dependencies.
-    pub fn addresses(&self, instance: Option<&Instance>) -> BTreeMap<Name, SocketAddr> {
-        let mut addresses = BTreeMap::new();
+    /// Returns the proxies that `listen` has started, by their dependencies.
+    pub fn entrances(&self, instance: Option<&Instance>) -> BTreeMap<Name, Entrance> {
+        let mut entrances = BTreeMap::new();
         for Listener { endpoint, proxy } in self.listeners.borrow().iter() {
             if endpoint.instance.as_ref() == instance {
-                addresses.insert(endpoint.classifier.name.clone(), proxy.address());
+                let entrance =
+                    Entrance { address: proxy.address(), acceptor: Arc::new(proxy.acceptor()) };
+                entrances.insert(endpoint.classifier.name.clone(), entrance);
             }
         }
-        addresses
+        entrances
     }
 
     pub fn held_call(&self) -> Option<HeldCall> {
@@ -228,10 +240,6 @@ impl Proxies {
 
     pub fn gate(&self) -> &CommitGate {
         &self.traffic.gate
-    }
-
-    pub fn has_address(&self, address: SocketAddr) -> bool {
-        self.listeners.borrow().iter().any(|listener| listener.proxy.address() == address)
     }
 
     pub fn add_rule(&self, name: &str, fault: &Fault) {

@@ -30,7 +30,7 @@ pub fn prepare_stores(
         progress(&format!("preparing {}", product.name));
         let mut settings = Settings::new(data, is_interrupted);
         settings.allows_remote = test.spec.allow_remote;
-        settings.accepts_any_login = test.options.isolate;
+        settings.accepts_any_login = test.is_isolated();
         settings.passwords = test.secrets.passwords();
         all.push(PreparedStore { product, store: (product.prepare)(&settings)? });
     }

@@ -1,7 +1,6 @@
 //! Describes a run without faults.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use seedlog::collections::CollectTree as _;
@@ -97,10 +96,8 @@ pub struct FirstRun {
     pub groups: BTreeMap<String, bool>,
     /// Whether it has sent a request to Kafka.
     pub has_connected: bool,
-    /// Its connections with `--isolate`.
+    /// Its connections, apart from those to the addresses of placeholders.
     pub attempts: Vec<ConnectionAttempt>,
-    /// The other servers that it has used without `--isolate`.
-    pub peers: BTreeSet<SocketAddr>,
     pub listeners: BTreeSet<u16>,
     pub exit: Option<Exit>,
     pub log: Vec<Note>,
@@ -198,7 +195,6 @@ impl FirstRun {
     pub(crate) fn with_outputs(run: &Finished, outputs: &[TopicName]) -> FirstRun {
         let observations = &run.observations;
         FirstRun {
-            peers: observations.peers.clone(),
             listeners: observations.ports.clone(),
             log: run.log.clone(),
             missing_schema: observations.missing_schema.clone(),

@@ -7,6 +7,7 @@ use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
+use seedlog_isolation::below;
 use seedlog_sim_judge::tokens::{Finder, token_number};
 use seedlog_stores::decoder_for;
 
@@ -123,19 +124,21 @@ pub fn files_in(directory: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// The first of the roots that has a file gives it its name.
+/// Reads the files in `view`, which stands for `/`. The first of the roots that has a file gives it
+/// its name.
 pub fn survey(
     paths: &BTreeSet<PathBuf>,
+    view: &Path,
     roots: &[Root<'_>],
     finder: &Finder,
 ) -> BTreeMap<String, WrittenFile> {
     let mut files: BTreeMap<String, WrittenFile> = BTreeMap::new();
-    for path in paths.iter().flat_map(|path| path.canonicalize()) {
-        let label = label(&path, roots);
+    for path in paths {
+        let label = label(path, roots);
         if files.get(&label).is_some_and(|file| file.has_tokens) {
             continue;
         }
-        let Some(bytes) = read_parts(&path) else { continue };
+        let Some(bytes) = read_parts(&below(view, path)) else { continue };
         let file = files.entry(label).or_default();
         file.has_tokens = finder
             .in_line(path.file_name().unwrap_or_default().as_encoded_bytes())

@@ -161,7 +161,7 @@ impl<'a> Generators<'a> {
             None => Arc::new(SharedRegistry::start(schemas).map_err(GeneratorError::Registry)?),
         };
         self.registry = Some(registry.clone());
-        let dialog = self.workspace.start_dialog(command, self.test, &registry.server.url())?;
+        let dialog = self.workspace.start_dialog(command, self.test, &registry.server)?;
         let mut all = lock(&GENERATORS);
         let generator = Arc::new(Generator {
             number: all.len(),

@@ -17,15 +17,25 @@ const SERVICE_SUFFIXES: [&str; 5] = ["-service", "-svc", "-api", "-app", "-serve
 pub const TELEMETRY_UDP_PORTS: [u16; 10] =
     [123, 514, 2000, 5353, 5775, 6831, 6832, 8125, 9125, 12201];
 /// The places of the sockets that system libraries and agents try by themselves, without `/var`.
-const SYSTEM_SOCKETS: [&str; 8] = [
+const SYSTEM_SOCKETS: [&str; 10] = [
     "/lib/gssproxy",
+    "/lib/libuuid",
     "/run/.heim_org.h5l.kcm-socket",
     "/run/avahi-daemon",
     "/run/datadog",
     "/run/dbus",
     "/run/systemd",
     "/run/user",
+    "/run/uuidd",
     "/tmp/.X11-unix",
+];
+
+/// Only system services have sockets there. Libraries look for theirs, and work without them.
+const SYSTEM_PLACES: [&str; 3] = ["/run", "/lib", "/dev"];
+/// The sockets of these servers get outputs, wherever they are.
+const STORE_SOCKETS: [&str; 10] = [
+    "pgsql", "postgres", "mysql", "maria", "redis", "valkey", "mongo", "memcache", "docker",
+    "podman",
 ];
 
 /// Servers that get no outputs of an application.
@@ -213,7 +223,20 @@ pub fn is_log_socket(path: &Path) -> bool {
     ["/dev/log", "/run/systemd/journal"].iter().any(|place| path.starts_with(place))
 }
 
-pub fn is_system_socket(path: &Path) -> bool {
-    let path = Path::new("/").join(path.strip_prefix("/var").unwrap_or(path));
-    SYSTEM_SOCKETS.iter().any(|place| path.starts_with(place))
+/// Returns whether a Unix socket is one that a library tries by itself, and does not need.
+pub fn is_optional_socket(path: &Path, exists: bool) -> bool {
+    let text = path.to_string_lossy().to_lowercase();
+    let is_abstract = text.starts_with('@');
+    let path = Path::new("/").join(text.trim_start_matches('@'));
+    let path = Path::new("/").join(path.strip_prefix("/var").unwrap_or(&path));
+    let is_below =
+        |places: &[&str]| places.iter().any(|place| path.starts_with(place.to_lowercase()));
+    let is_of_absent_service = !exists && !is_abstract && is_below(&SYSTEM_PLACES);
+    (is_below(&SYSTEM_SOCKETS) || is_of_absent_service)
+        && !STORE_SOCKETS.iter().any(|name| text.contains(name))
+}
+
+/// Returns whether a build tool that connects to an address probably looks for updates.
+pub const fn is_update_check(to: &HostPort) -> bool {
+    to.port == HTTPS_PORT
 }

@@ -11,6 +11,6 @@ mod routes;
 mod tests;
 
 pub use self::attempt::{ConnectionAttempt, ServerKind};
-pub use self::conventions::{exemption, is_log_socket, is_system_socket, kind_by_port};
+pub use self::conventions::{exemption, is_log_socket, is_optional_socket, is_update_check};
 pub use self::packet::FirstPacket;
 pub use self::routes::{Listeners, Opening, Routes};

@@ -6,7 +6,7 @@ use std::path::Path;
 use seedlog_stores::{Product, S3};
 
 use super::conventions::{
-    TELEMETRY_UDP_PORTS, exemption, is_named, is_object_store, is_registry, is_system_socket,
+    TELEMETRY_UDP_PORTS, exemption, is_named, is_object_store, is_optional_socket, is_registry,
     kind_by_port, likely_kind,
 };
 use super::{ConnectionAttempt, FirstPacket, ServerKind};
@@ -82,9 +82,10 @@ impl Routes {
     }
 
     /// Describes an attempt to reach a Unix socket outside the trial, if it is worth listing.
-    pub fn refuse_socket(&self, path: &Path) -> Option<ConnectionAttempt> {
-        let to = HostPort::new(&path.file_name()?.to_string_lossy(), 0);
-        (!is_system_socket(path)).then(|| self.refuse(to, ServerKind::UNIX_SOCKET, None))
+    pub fn refuse_socket(&self, path: &Path, exists: bool) -> Option<ConnectionAttempt> {
+        // Node.js pads an abstract name.
+        let to = HostPort::new(path.file_name()?.to_string_lossy().trim_end_matches('@'), 0);
+        (!is_optional_socket(path, exists)).then(|| self.refuse(to, ServerKind::UNIX_SOCKET, None))
     }
 
     /// Describes a query for SRV records, unless its client is known to do without them.

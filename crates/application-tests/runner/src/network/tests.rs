@@ -16,7 +16,6 @@ fn routes() -> Routes {
         ..spec()
     };
     let options = SearchOptions {
-        isolate: true,
         mysql: Some(StoreOption::Enabled(true)),
         hosts: vec!["mail=ignore".into(), "127.0.0.1:4318=payments".into()],
         ..SearchOptions::default()

@@ -7,7 +7,7 @@ use seedlog_stores::{PRODUCTS, Product};
 
 use super::project::placeholder;
 use super::{Advice, Facts, Given, Obstacle, ObstacleKind, Setting, Step};
-use crate::history::ConnectionOutcome;
+use crate::history::{ConnectionOutcome, RefusedWrite};
 use crate::logged_error::symptom::{Symptom, ports, variables};
 use crate::network::{ConnectionAttempt, ServerKind};
 use crate::spec::{Test, Transport};
@@ -50,7 +50,7 @@ pub fn unused_dependency<'a>(test: &'a Test, run: &Finished) -> Option<Unused<'a
     run.history.inputs().first()?;
     let unused = test.services.iter().map(|service| &*service.name).find(|name| {
         // An isolated application cannot bypass a stub, and may need it only to start.
-        let is_known = test.options.isolate && usage.contains_key(*name);
+        let is_known = test.is_isolated() && usage.contains_key(*name);
         let mut calls = run.history.calls_since_first_input();
         !is_known && !calls.any(|call| *call.operation.dependency == **name)
     });
@@ -68,44 +68,17 @@ pub fn unused_dependency<'a>(test: &'a Test, run: &Finished) -> Option<Unused<'a
     })
 }
 
-fn isolate(given: &Given, purpose: &str) -> Option<Step> {
-    given.suggest(purpose, "isolate", "").filter(|_| cfg!(target_os = "linux"))
-}
-
-fn free_port(given: &Given, port: Option<u16>) -> Step {
-    let port = port.map_or("ports".into(), |port| format!("port {port}"));
-    isolate(given, &format!("to give each instance its own {port}")).unwrap_or_else(|| {
-        Step::plain(format!("make it listen on {{http-port}} instead of its {port}"))
-    })
-}
-
-/// Says how two instances can run at once. `port` is one on which each of them listens.
-pub fn instance_conflict(test: &Test, port: Option<u16>) -> Step {
-    let given = Given::of(test);
-    if port.is_some() {
-        return free_port(&given, port);
-    }
-    Step::plain("give each its own ports and files with {instance}").otherwise(given.suggest(
-        "to leave that fault out",
-        "skip",
-        "pause",
-    ))
+/// Says how two instances can run at once.
+pub fn instance_conflict(test: &Test) -> Step {
+    let own = if test.is_isolated() { "files" } else { "ports and files" };
+    let skip = Given::of(test).suggest("to leave that fault out", "skip", "pause");
+    Step::plain(format!("give each its own {own} with {{instance}}")).otherwise(skip)
 }
 
 impl Facts<'_> {
     /// Describes a connection whose failure the test itself has seen.
     pub(super) fn failed_connection(&self) -> Option<Obstacle> {
         let refused = self.run.history.connections.iter().filter(|attempt| attempt.is_obstacle());
-        if let Some(direct) = refused.clone().find(|connection| !connection.is_isolated) {
-            let step = Step::plain(direct.advice());
-            return Some(Obstacle {
-                kind: ObstacleKind::MissingServer,
-                id: direct.refusal_id(),
-                seen: direct.refusal(),
-                error: None,
-                step,
-            });
-        }
         let attempt = refused
             .map(ConnectionAttempt::of)
             .min_by_key(|attempt| !matches!(attempt.kind, ServerKind::Store(_)));
@@ -118,6 +91,16 @@ impl Facts<'_> {
                 seen: format!("the application tried {attempt}, for which the test has no server"),
                 error: None,
                 step: self.add_server(attempt, "to add one").otherwise(waiver),
+            });
+        }
+        if let Some(write) = self.run.history.refused_writes.first() {
+            let step = self.given.suggest(RefusedWrite::PURPOSE, "writable", &write.writable);
+            return Some(Obstacle {
+                kind: ObstacleKind::Unknown,
+                id: ReasonId::RefusedWrite,
+                seen: write.to_string(),
+                error: None,
+                step: step.unwrap_or_else(|| Step::plain(write.advice())),
             });
         }
         if let Some(failure) = &self.run.observations.login_failure {
@@ -142,7 +125,6 @@ impl Facts<'_> {
                 let text = "make it trust {tls-ca} (ssl.ca.location in librdkafka), or \
                             {tls-truststore} in Java";
                 Step::plain(text)
-                    .otherwise(isolate(&self.given, "if it uses the system's authorities"))
             }
             LoginProblem::Handshake => Step::plain("let it use TLS 1.2 or 1.3 with ECDSA"),
             LoginProblem::Mechanism => {
@@ -188,7 +170,13 @@ impl Facts<'_> {
         let printed = ports(self.error_with(Symptom::PortInUse)?).pop();
         let listeners = &self.run.observations.ports;
         let port = printed.or(listeners.first().copied().filter(|_| listeners.len() == 1));
-        Some(ObstacleKind::PortInUse.with(free_port(&self.given, port)))
+        let port = port.map_or("ports".into(), |port| format!("port {port}"));
+        let step = Step::plain(if self.test.is_isolated() {
+            format!("each instance has its own {port}, so look for two listeners in one command")
+        } else {
+            format!("make it listen on {{http-port}} instead of its {port}")
+        });
+        Some(ObstacleKind::PortInUse.with(step))
     }
 
     pub(super) fn missing_variable(&self) -> Option<Advice> {
@@ -229,9 +217,6 @@ impl Facts<'_> {
                 &format!("if it finds {name} through a variable that its files name"),
                 settings,
             )
-            .or_else(|| {
-                isolate(&self.given, &format!("to lead its own address for {name} to the test"))
-            })
             .unwrap_or_else(|| {
                 Step::plain(format!(
                     "give it {{{server}}} as the address of {name}, in an argument, a variable or \
@@ -243,21 +228,19 @@ impl Facts<'_> {
 
     /// Recognizes an attempt to reach a store at its default port.
     pub(super) fn unreachable_store(&self) -> Option<Advice> {
-        let mut tried = self.error_with(Symptom::Unreachable).map(ports).unwrap_or_default();
-        tried.extend(self.run.observations.peers.iter().map(std::net::SocketAddr::port));
-        tried.retain(|port| self.test.named_addresses().iter().all(|named| named.port() != *port));
+        let tried = self.error_with(Symptom::Unreachable).map(ports).unwrap_or_default();
         let product = PRODUCTS.iter().find(|product| tried.contains(&product.default_port))?;
         let purpose = format!("to give it a private {} server", product.name);
         match self.given.suggest(&purpose, product.option, "") {
             Some(step) => Some(ObstacleKind::MissingServer.with(step)),
-            None if self.test.options.isolate => None,
+            None if self.test.is_isolated() => None,
             None => Some(self.redirect(product.option, product.name)),
         }
     }
 
     pub(super) fn unreachable_server(&self) -> Option<Advice> {
         let Finished { history, observations, .. } = self.run;
-        if self.test.options.isolate {
+        if self.test.is_isolated() {
             // A server that is not an output may still be needed for the start.
             let attempt = history.connections.iter().find(|attempt| {
                 let is_named = self
@@ -273,10 +256,6 @@ impl Facts<'_> {
                 ObstacleKind::MissingServer
                     .with(self.add_server(&ConnectionAttempt::of(attempt), &purpose)),
             );
-        }
-        if self.symptom() == Some(Symptom::Unreachable) {
-            let step = isolate(&self.given, "to see which servers it needs")?;
-            return Some(ObstacleKind::MissingServer.with(step));
         }
         let is_unconnected =
             history.clients.is_empty() && observations.exits == 0 && !self.has_read();
@@ -294,8 +273,7 @@ impl Facts<'_> {
         }
         let is_consumer = !history.subscriptions.is_empty()
             || self.test.processes.iter().any(|process| history.is_consumer(&process.name));
-        if is_consumer || self.test.transport != Transport::Kafka || !observations.peers.is_empty()
-        {
+        if is_consumer || self.test.transport != Transport::Kafka {
             return None;
         }
         let port = observations.ports.first()?;
@@ -306,7 +284,7 @@ impl Facts<'_> {
 
     pub(super) fn unused_server(&self) -> Option<Advice> {
         let is_settled = self.run.end == End::Settled;
-        let is_isolated = self.test.options.isolate;
+        let is_isolated = self.test.is_isolated();
         let text = match unused_dependency(self.test, self.run)? {
             Unused::Encrypted(name) => format!("turn TLS off in its client of {name} for the test"),
             // An application that has failed may not have come as far as its dependencies.
@@ -319,7 +297,7 @@ impl Facts<'_> {
             Unused::Store(product) => return Some(self.redirect(product.option, product.name)),
             Unused::Service(name) => format!("give it {{{name}}} in an argument or a variable"),
             Unused::OnlyResponses(name) => format!(
-                "remove {name} from the test and give the application the server's own address, \
+                "remove {name} from the test and add the server's address to `ignore-call`, \
                  which leaves failures of that server untested"
             ),
             Unused::NoToken(name) => format!("put {{token}} in a field that it sends to {name}"),

@@ -77,30 +77,26 @@ fn follow_steps(run: &Finished) -> String {
     ];
     let project = Project { files, ..Project::default() };
     let mut test = test_of(spec()).unwrap();
+    test.options.no_isolation = true;
     let mut added: Vec<String> = Vec::new();
     loop {
         let obstacle = Obstacle::of(&test, run, Failure::Unfinished, &project);
         assert!(added.iter().all(|option| !obstacle.to_string().contains(option)), "{obstacle}");
         let [setting, ..] = obstacle.step.settings() else { return added.join(" ") };
-        if setting.key == "isolate" {
-            test.options.isolate = true;
-        } else {
-            let mut table = toml::Table::try_from(&test.spec).unwrap();
-            table.insert(setting.key.into(), setting.value.as_str().into());
-            test.spec = table.try_into().unwrap();
-        }
+        let mut table = toml::Table::try_from(&test.spec).unwrap();
+        table.insert(setting.key.into(), setting.value.as_str().into());
+        test.spec = table.try_into().unwrap();
         added.push(setting.to_string());
     }
 }
 
 #[test]
-#[cfg(target_os = "linux")]
 fn a_failed_start_never_gets_an_option_that_was_given() {
     for (line, expected) in [
-        ("listen tcp :9100: bind: address already in use", "--isolate"),
-        ("error: dial tcp kafka:9092", "--env 'SHOP_KAFKA_SEEDS={bootstrap}' --isolate"),
-        ("error: dial tcp db:5432", "--postgres --env 'SHOP_DB_PORT={postgres-port}' --isolate"),
-        ("KeyError: 'SHOP_KAFKA_SEEDS'", "--env 'SHOP_KAFKA_SEEDS={bootstrap}' --isolate"),
+        ("listen tcp :9100: bind: address already in use", ""),
+        ("error: dial tcp kafka:9092", "--env 'SHOP_KAFKA_SEEDS={bootstrap}'"),
+        ("error: dial tcp db:5432", "--postgres --env 'SHOP_DB_PORT={postgres-port}'"),
+        ("KeyError: 'SHOP_KAFKA_SEEDS'", "--env 'SHOP_KAFKA_SEEDS={bootstrap}'"),
     ] {
         assert_eq!(follow_steps(&run_with(line, false)), expected);
     }

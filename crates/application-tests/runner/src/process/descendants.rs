@@ -7,34 +7,29 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirEntry};
 use std::io::{self, BufRead as _, BufReader};
-use std::net::SocketAddr;
-use std::os::unix::fs::{DirEntryExt as _, MetadataExt as _, PermissionsExt as _};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::DirEntryExt as _;
 use std::process::{Child, Command};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use nix::unistd::{Pid, User};
+use nix::unistd::Pid;
 use seedlog::collections::CollectTree as _;
-use seedlog_clock::{Clock, FindSibling, Observer};
-use seedlog_isolation::parse_proc_address;
+use seedlog_clock::FindSibling;
 use seedlog_stores::lock_spawning;
 
 use super::lock;
-use super::parent::{self, Query};
 
 /// The number of marks of one workspace. They differ in their last seven digits.
 const MAX_TAGS: u64 = 10_000_000;
 const MAX_SALT: u64 = 100_000;
 /// The unit of the times in `/proc/PID/stat`.
 const TICK_MILLIS: u64 = 10;
-const TCP_ESTABLISHED: &str = "01";
-const TCP_SYN_SENT: &str = "02";
 const TCP_LISTEN: &str = "0A";
-/// The flags of a listening socket in `/proc/net/unix`.
-const UNIX_LISTEN: &str = "00010000";
+
+/// Whether a command has started without a mark, as when the hard limit is too low.
+static LACKS_MARKS: AtomicBool = AtomicBool::new(false);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProcessTag(u64);
@@ -93,8 +88,6 @@ impl Tracker {
     pub fn spawn(
         &self,
         command: &mut Command,
-        clock: &Clock,
-        observer: Option<Arc<dyn Observer>>,
         find_sibling: FindSibling<'_>,
     ) -> io::Result<Spawned> {
         let number = self.started.fetch_add(1, Ordering::Relaxed) % MAX_TAGS;
@@ -102,7 +95,8 @@ impl Tracker {
         let _spawning = lock_spawning();
         let previous = replace_limit(tag.0);
         let is_marked = ProcessTag::of(Pid::this()) == Some(tag);
-        let child = clock.spawn_sibling(command, observer, find_sibling);
+        LACKS_MARKS.fetch_or(!is_marked, Ordering::Relaxed);
+        let child = seedlog_clock::Child::start(command, find_sibling);
         if let Some(previous) = previous {
             replace_limit(previous);
         }
@@ -244,154 +238,42 @@ pub fn is_in_signal_sets(process: Pid, signal: Signal, names: &[&str]) -> bool {
     sets.any(|(_, set)| u128::from_str_radix(set.trim(), 16).is_ok_and(|mask| mask & bit != 0))
 }
 
-/// Returns the distinct remote addresses of the outgoing TCP connections.
-pub fn peers(processes: &[Process]) -> Vec<SocketAddr> {
-    let sockets = sockets(processes, &[TCP_ESTABLISHED, TCP_SYN_SENT]);
-    let listening = listening_ports(processes);
-    let outgoing = sockets.iter().filter(|it| !listening.contains(&it.local.port()));
-    outgoing.map(|it| it.remote).collect_tree::<BTreeSet<_>>().into_iter().collect()
-}
-
-pub fn listening_ports(processes: &[Process]) -> BTreeSet<u16> {
-    sockets(processes, &[TCP_LISTEN]).iter().map(|socket| socket.local.port()).collect_tree()
-}
-
 /// Returns the digits that the marks of all trackers of this process start with.
 fn own_prefix() -> u64 {
     1_000_000 + u64::from(std::process::id())
 }
 
-/// The process that listens on a socket of this machine.
-#[derive(PartialEq, Eq, PartialOrd, Ord, serde::Deserialize, serde::Serialize)]
-pub enum Listener {
-    /// This process, or one of its commands.
-    Own,
-    /// For a process of another user, `program` is the name of that user, such as `postgres`.
-    Other { program: String },
+/// Returns whether a process may belong to a command that this one has started.
+pub fn may_be_command(id: u32) -> bool {
+    let process = Pid::from_raw(id.cast_signed());
+    // The call then fails by itself, or reaches a process that is already exiting.
+    let Some(limits) = limits(process).ok().filter(|text| !text.is_empty()) else { return true };
+    let is_own = |tag: ProcessTag| tag.0 / MAX_TAGS / MAX_SALT == own_prefix();
+    process != Pid::this()
+        && (ProcessTag::parse(&limits).is_some_and(is_own) || LACKS_MARKS.load(Ordering::Relaxed))
 }
 
-impl Listener {
-    /// Finds the process that has a socket, among those that this user may examine.
-    fn of(inode: u32) -> Option<Listener> {
-        let others = entries("/proc").filter_map(|entry| number_of(&entry).map(Pid::from_raw));
-        let mut ids = [Pid::this()].into_iter().chain(others);
-        let owner = ids.find(|id| socket_inodes(Process::read(*id).as_slice()).contains(&inode))?;
-        let is_command =
-            ProcessTag::of(owner).is_some_and(|tag| tag.0 / MAX_TAGS / MAX_SALT == own_prefix());
-        if owner == Pid::this() || is_command {
-            return Some(Listener::Own);
-        }
-        Some(Listener::Other { program: Process::read(owner)?.program()? })
-    }
-
-    fn of_user(id: u32) -> Listener {
-        let user = User::from_uid(id.into()).ok().flatten();
-        Listener::Other { program: user.map(|user| user.name).unwrap_or_default() }
-    }
-}
-
-pub fn tcp_listener(port: u16) -> Option<Listener> {
-    if let Some(listener) = parent::ask(&Query::TcpListener(port)) {
-        return listener;
-    }
-    let find = || all_sockets(&[TCP_LISTEN]).into_iter().find(|socket| socket.local.port() == port);
-    let Socket { inode, user, .. } = find()?;
-    // A socket also has no process if it was closed during the search.
-    Listener::of(inode).or_else(|| (find()?.inode == inode).then(|| Listener::of_user(user)))
-}
-
-/// A relative path may stand for several sockets. It is the test's own only if all of them are.
-pub fn unix_listener(path: &Path) -> Option<Listener> {
-    if let Some(listener) = parent::ask(&Query::UnixListener(path.into())) {
-        return listener;
-    }
-    let may_be_same = |bound: &Path| {
-        if path.is_relative() || bound.is_relative() {
-            return path.file_name() == bound.file_name();
-        }
-        path.canonicalize().is_ok_and(|path| bound.canonicalize().is_ok_and(|bound| bound == path))
-    };
-    let table = fs::read("/proc/net/unix").ok()?;
-    let table = String::from_utf8_lossy(&table);
-    let inodes = table.lines().filter_map(|line| {
-        let fields = Vec::from_iter(line.split_whitespace());
-        let [_, _, _, UNIX_LISTEN, _, _, inode, ref bound @ ..] = fields[..] else { return None };
-        inode.parse().ok().filter(|_| may_be_same(Path::new(&bound.join(" "))))
-    });
-    let of_owner = || Listener::of_user(path.metadata().map_or(0, |file| file.uid()));
-    inodes.map(|inode| Listener::of(inode).unwrap_or_else(of_owner)).max()
-}
-
-struct Socket {
-    inode: u32,
-    user: u32,
-    local: SocketAddr,
-    remote: SocketAddr,
-}
-
-pub fn socket_inodes(processes: &[Process]) -> BTreeSet<u32> {
+fn socket_inodes(processes: &[Process]) -> BTreeSet<String> {
     let inodes = processes.iter().flat_map(Process::descriptors).filter_map(|descriptor| {
         let target = fs::read_link(descriptor.path()).ok()?;
-        target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+        Some(target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.to_owned())
     });
     inodes.collect_tree()
 }
 
-/// Returns the TCP sockets that are in some states.
-fn sockets(processes: &[Process], states: &[&str]) -> Vec<Socket> {
+pub fn listening_ports(processes: &[Process]) -> BTreeSet<u16> {
     let inodes = socket_inodes(processes);
-    if inodes.is_empty() {
-        return Vec::new();
-    }
-    let mut sockets = all_sockets(states);
-    sockets.retain(|socket| inodes.contains(&socket.inode));
-    sockets
-}
-
-fn all_sockets(states: &[&str]) -> Vec<Socket> {
-    let mut sockets = Vec::new();
+    let mut ports = BTreeSet::new();
     for table in ["/proc/net/tcp", "/proc/net/tcp6"] {
         let Ok(file) = fs::File::open(table) else { continue };
         // The kernel takes long to list all connections. It lists only as much as is read, and the
         // listening sockets first.
         for line in BufReader::with_capacity(128, file).lines().map_while(Result::ok).skip(1) {
             let fields: Vec<&str> = line.split_whitespace().collect();
-            if states == [TCP_LISTEN] && fields.get(3) != Some(&TCP_LISTEN) {
-                break;
-            } else if let [_, local, remote, state, _, _, _, user, _, inode, ..] = fields[..]
-                && let Ok(inode) = inode.parse()
-                && let Ok(user) = user.parse()
-                && states.contains(&state)
-                && let Some(local) = parse_proc_address(local)
-                && let Some(remote) = parse_proc_address(remote)
-            {
-                sockets.push(Socket { inode, user, local, remote });
-            }
+            let [_, local, _, TCP_LISTEN, _, _, _, _, _, inode, ..] = fields[..] else { break };
+            let port = local.split_once(':').filter(|_| inodes.contains(inode));
+            ports.extend(port.and_then(|(_, port)| u16::from_str_radix(port, 16).ok()));
         }
     }
-    sockets
-}
-
-/// Returns the distinct regular files that are open for writing.
-pub fn written_files(processes: &[Process]) -> Vec<PathBuf> {
-    let mut files = BTreeSet::new();
-    for descriptor in processes.iter().flat_map(Process::descriptors) {
-        // The permissions of the link are the access mode of the descriptor.
-        let is_written = descriptor.metadata().is_ok_and(|it| it.permissions().mode() & 0o200 != 0);
-        let Ok(file) = fs::read_link(descriptor.path()) else { continue };
-
-        if is_written && !is_internal_file(&file) && file.is_absolute() && file.is_file() {
-            files.insert(file);
-        }
-    }
-    files.into_iter().collect()
-}
-
-/// Returns whether a file belongs to the system or to a runtime. Every JVM writes its counters to a
-/// file of its own, every `npm start` writes a log, and Python caches its bytecode.
-pub fn is_internal_file(file: &Path) -> bool {
-    let text = file.to_string_lossy();
-    let is_virtual = ["/proc", "/sys", "/dev"].iter().any(|root| file.starts_with(root));
-    (is_virtual && !file.starts_with("/dev/shm"))
-        || ["/.npm/_logs/", "/hsperfdata_", "/__pycache__/"].iter().any(|part| text.contains(part))
+    ports
 }

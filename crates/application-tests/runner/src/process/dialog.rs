@@ -1,17 +1,21 @@
 //! A command outside the trials that responds to each line with a line.
 
+use std::collections::BTreeMap;
 use std::io::{self, BufRead as _, BufReader, PipeWriter, Read as _, Write as _};
 use std::process::Command;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use seedlog_clock::Clock;
+use seedlog_isolation::Network;
+use seedlog_sim_live::server::RegistryServer;
+
+use super::dialog_router::{DialogRouter, Refusal};
 use super::environment::REGISTRY_VARIABLES;
-use super::{
-    COMMAND_TIMEOUT, Client, Gate, KnownServers, Log, POLL_INTERVAL, Policy, ProcessError, Refusal,
-    Scope, Workspace,
-};
+use super::{COMMAND_TIMEOUT, Log, POLL_INTERVAL, ProcessError, Scope, Workspace, lock};
 use crate::shell;
 use crate::spec::Test;
 
@@ -34,9 +38,12 @@ pub enum DialogError {
     #[error("it was interrupted")]
     Interrupted,
     #[error(transparent)]
-    Refused(Box<Refusal>),
-    #[error("{failure}; {refusal}")]
-    AfterRefusal { failure: Box<DialogError>, refusal: Box<Refusal> },
+    Refused(Refusal),
+}
+
+struct Isolated {
+    network: Network,
+    router: Arc<DialogRouter>,
 }
 
 /// Dropping it closes the input of the command. The workspace kills what remains.
@@ -44,7 +51,7 @@ pub struct Dialog {
     stdin: PipeWriter,
     lines: Receiver<String>,
     log: Log,
-    gate: Arc<Gate>,
+    isolated: Option<Isolated>,
     timeout: Duration,
     /// After a failure, a response could belong to an earlier request.
     failure: Option<DialogError>,
@@ -52,22 +59,41 @@ pub struct Dialog {
 }
 
 impl Workspace {
+    fn isolate_dialog(
+        &self,
+        test: &Test,
+        registry: &RegistryServer,
+    ) -> Result<Option<Isolated>, ProcessError> {
+        static STARTED: AtomicUsize = AtomicUsize::new(0);
+        let Some(isolation) = &test.isolation else { return Ok(None) };
+        let name = format!("generator-{}", STARTED.fetch_add(1, Ordering::Relaxed));
+        let files = self.files(test, isolation, self.directory.join(name))?;
+        let router = Arc::new(DialogRouter {
+            registry: registry.address(),
+            direct: isolation.direct.clone(),
+            refusal: Mutex::default(),
+        });
+        let network = Network::new(0, files, router.clone(), &Clock::real())?;
+        Ok(Some(Isolated { network, router }))
+    }
+
     /// Starts a shell command that has `{registry}`, and the variables for it.
     pub fn start_dialog(
         &self,
         command: &str,
         test: &Test,
-        registry: &str,
+        registry: &RegistryServer,
     ) -> Result<Dialog, ProcessError> {
+        let isolated = self.isolate_dialog(test, registry)?;
+        let registry = &registry.url();
         let (reader, stdin) = io::pipe().map_err(|source| ProcessError::Shell { source })?;
         let prepare = &|command: &mut Command| {
             command.envs(&test.file_variables).stdin(reader.try_clone()?);
             command.envs(REGISTRY_VARIABLES.iter().map(|name| (name, registry)));
-            Ok(())
+            isolated.iter().try_for_each(|own| own.network.isolate(command, &BTreeMap::new()))
         };
         let value_of = |name: &str| (name == "registry").then(|| registry.to_owned());
-        let gate = Gate::new(Some(Policy::new(test, self, KnownServers::default()).into()));
-        let scope = Scope::Generator { observer: gate.observer(Client::Generator), prepare };
+        let scope = Scope::Generator { prepare };
         let mut group = self.start_shell(&shell::fill(command, true, &value_of), test, scope)?;
         let mut stdout = BufReader::new(group.take_stdout());
         let (sender, lines) = mpsc::sync_channel(1);
@@ -87,7 +113,7 @@ impl Workspace {
             stdin,
             lines,
             log,
-            gate,
+            isolated,
             timeout: START_TIMEOUT,
             failure: None,
             is_interrupted,
@@ -104,13 +130,9 @@ impl Dialog {
         // If it has ended, the read shows that.
         let _ = self.stdin.write_all(format!("{line}\n").as_bytes());
         let response = if has_extra_line { Err(DialogError::ExtraLine) } else { self.receive() };
-        let refusal = self.gate.refusals().into_iter().min_by_key(|refusal| refusal.is_optional);
-        let response = match refusal.map(Box::new) {
-            Some(refusal) if refusal.is_optional => response
-                .map_err(|failure| DialogError::AfterRefusal { failure: failure.into(), refusal }),
-            Some(refusal) => Err(DialogError::Refused(refusal)),
-            None => response,
-        };
+        // A command that has failed to reach a server may have built its record from defaults.
+        let refusal = self.isolated.as_ref().and_then(|own| lock(&own.router.refusal).clone());
+        let response = refusal.map_or(response, |refusal| Err(DialogError::Refused(refusal)));
         self.timeout = COMMAND_TIMEOUT;
         self.failure = response.as_ref().err().cloned();
         response

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use seedlog::collections::CollectTree as _;
 use seedlog_isolation::{Container, Network};
 
-use super::{Hooks, ProcessError, replace_file};
+use super::{Hooks, ProcessError, Rotation, overlay, replace_file};
 use crate::secrets::VARIABLE_PREFIX;
 use crate::shell::{self, variable};
 use crate::spec::{Deployment, Test, Transport};
@@ -83,11 +83,12 @@ pub struct InImage {
 #[derive(Clone, Default)]
 pub struct Parameters {
     pub clock: seedlog_clock::Clock,
-    pub observer: Option<Arc<dyn seedlog_clock::Observer>>,
     /// The variables of `--env-file`.
     pub file_variables: BTreeMap<String, String>,
-    /// The private network of `--isolate`.
+    /// It is `None` only with `--no-isolation`.
     pub network: Option<Arc<Network>>,
+    /// It stands for `/`, and has the working directories.
+    pub working_copy: Option<PathBuf>,
     pub image: Option<InImage>,
     pub cached_start: Option<CachedStart>,
     pub hooks: Hooks,
@@ -99,12 +100,12 @@ pub struct Parameters {
     pub registry: String,
     /// `{http-port}`, which the application and `--send-command` have.
     pub http_port: Option<u16>,
+    /// The instances behind that port of a script.
+    pub rotation: Arc<Mutex<Rotation>>,
     /// The placeholders of the stores and the services.
     pub dependencies: BTreeMap<String, String>,
     /// The assignments of `--env`, with their placeholders.
     pub variables: Vec<String>,
-    /// New values for inherited variables, with their placeholders.
-    pub redirected: BTreeMap<String, String>,
     /// The file that it reads as its standard input.
     pub stdin: Option<PathBuf>,
     /// `{dir}`.
@@ -120,6 +121,11 @@ pub struct Parameters {
 impl Parameters {
     fn broker(&self) -> &str {
         self.bootstrap.split(',').next().unwrap_or_default()
+    }
+
+    /// Returns where a command runs whose working directory is given.
+    pub fn working_directory(&self, directory: &Path) -> PathBuf {
+        overlay::in_copy(self.working_copy.as_ref(), directory)
     }
 
     fn fill(&self, text: &str) -> String {
@@ -168,10 +174,7 @@ impl Parameters {
             return image.deployment.variables.clone();
         }
         let text = |value: OsString| value.to_string_lossy().into_owned();
-        let mut all: BTreeMap<String, String> =
-            std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect_tree();
-        all.extend(self.redirected.iter().map(|(name, value)| (name.clone(), self.fill(value))));
-        all
+        std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect_tree()
     }
 
     /// Sets the environment of a command.
@@ -180,7 +183,6 @@ impl Parameters {
         let aliases = inherited.keys().filter(|name| is_spring_alias(name));
         if self.image.is_none() {
             command.envs(&self.file_variables).env("TMPDIR", &self.temporary);
-            command.envs(self.redirected.keys().map(|name| (name, &inherited[name])));
         }
         command.envs(aliases.map(|name| (name, &self.bootstrap)));
         let mut set = |names: &[&str], value: &str| {
@@ -196,7 +198,7 @@ impl Parameters {
             set(REGISTRY_VARIABLES, &self.registry);
         }
         let needs_port = test.transport != Transport::Kafka
-            || (test.liveness.is_some() && self.network.is_none());
+            || test.liveness.as_ref().is_some_and(|probe| probe.port.is_none());
         if let Some(port) = self.http_port.filter(|_| needs_port) {
             set(&["PORT"], &port.to_string());
             // Isolated processes may call each other at their configured ports.

@@ -31,6 +31,12 @@ pub enum ProcessError {
     Directory { path: PathBuf, source: io::Error },
     #[error("template: cannot link the files of {}: {source}; check its PATH", path.display())]
     Overlay { path: PathBuf, source: io::Error },
+    #[error("cannot isolate a command: {0}")]
+    Isolation(#[from] seedlog_isolation::Unavailable),
+    #[error("setup: cannot give the trials the files that it has changed: {0}")]
+    SetupFiles(io::Error),
+    #[error("cannot copy the working directory for a trial: {0}")]
+    WorkingCopy(io::Error),
     #[error("no port is free for the application")]
     NoFreePort,
 }

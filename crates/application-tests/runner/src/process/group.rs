@@ -2,9 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{PipeReader, Read as _};
-use std::net::SocketAddr;
 use std::os::unix::process::ExitStatusExt as _;
-use std::path::PathBuf;
 use std::process::{ChildStdout, ExitStatus};
 use std::sync::Mutex;
 use std::thread::{self, JoinHandle};
@@ -16,7 +14,6 @@ use nix::unistd::Pid;
 use seedlog_clock::{Child, Clock};
 
 use super::descendants::{self, Process, ProcessTag, Spawned};
-use super::parent::is_private_path;
 use super::{Log, Workspace, lock};
 use crate::secrets::Secrets;
 
@@ -47,7 +44,6 @@ struct BusyTime {
 pub struct Group<'a> {
     workspace: &'a Workspace,
     child: Child,
-    clock: Clock,
     /// Once the first process is reaped, its ID may belong to another process.
     is_reaped: bool,
     /// Without a mark, only the process group is known.
@@ -69,23 +65,13 @@ impl<'a> Group<'a> {
         if tag.is_none() {
             workspace.change_groups(|groups| groups.insert(child.id().cast_signed()));
         }
-        let log = Log::new(clock.clone());
+        let log = Log::new(clock);
         let log_reader = thread::spawn({
             let log = log.clone();
             move || log.read(output, &secrets)
         });
         let busy = Mutex::default();
-        Group {
-            workspace,
-            child,
-            clock,
-            is_reaped: false,
-            tag,
-            log,
-            log_reader,
-            capture: None,
-            busy,
-        }
+        Group { workspace, child, is_reaped: false, tag, log, log_reader, capture: None, busy }
     }
 
     pub(super) fn take_stdout(&mut self) -> ChildStdout {
@@ -106,11 +92,6 @@ impl<'a> Group<'a> {
     /// Returns the first process while it runs.
     pub(super) fn first_process(&self) -> Option<Process> {
         Process::read(self.id()).filter(|_| !self.is_reaped)
-    }
-
-    /// Returns whether a tracer sees all its connections.
-    pub fn is_traced(&self) -> bool {
-        self.clock.is_traced() && self.clock.unsupported().is_none()
     }
 
     fn id(&self) -> Pid {
@@ -179,23 +160,9 @@ impl<'a> Group<'a> {
         Some(busy.total)
     }
 
-    /// Returns the remote addresses of the TCP sockets that are established or connecting.
-    pub fn peers(&self) -> Vec<SocketAddr> {
-        descendants::peers(&self.processes())
-    }
-
-    /// Returns the TCP ports on which it listens.
+    /// Returns the TCP ports on which it listens, unless it is isolated.
     pub fn listening_ports(&self) -> BTreeSet<u16> {
         descendants::listening_ports(&self.processes())
-    }
-
-    /// Returns the regular files outside the workspace that are open for writing.
-    pub fn written_files(&self) -> Vec<PathBuf> {
-        let directory = &self.workspace.directory;
-        let directory = directory.canonicalize().unwrap_or_else(|_| directory.clone());
-        let mut files = descendants::written_files(&self.processes());
-        files.retain(|file| !file.starts_with(&directory) && !is_private_path(file));
-        files
     }
 
     /// Returns the status of the first process once it has exited, and kills the others.

@@ -1,30 +1,30 @@
 //! Runs commands in their own process groups, keeps their output, and leaves nothing behind.
 //!
-//! `Workspace::start` starts every command of the user. A `gate` sees its connections, and applies
-//! the `policy` for other servers.
+//! `Workspace::start` starts every command of the user. Its `isolation` keeps them from the user's
+//! files, for which they may need a `working_copy`.
 
-mod addresses;
+mod client;
 mod descendants;
 mod dialog;
+mod dialog_router;
 mod dump;
 mod environment;
 mod error;
-mod gate;
 mod group;
 mod hooks;
 mod input_errors;
+mod isolation;
 mod log;
 mod overlay;
 pub mod parent;
-mod policy;
 pub mod port;
-mod refusal;
+mod rotation;
 mod socket_thread;
 mod sockets;
 mod stop_signal;
 #[cfg(test)]
 mod tests;
-mod user_postgres;
+pub mod working_copy;
 
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
@@ -32,38 +32,38 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use seedlog_clock::Clock;
 pub use seedlog_clock::lock;
-use seedlog_clock::{Clock, Observer};
 use tokio::signal::unix::{SignalKind, signal};
 
+pub use self::client::Client;
 use self::descendants::Tracker;
-pub use self::descendants::{is_internal_file, tcp_listener, unix_listener};
+pub use self::descendants::may_be_command;
 pub use self::dialog::{Dialog, DialogError};
 pub use self::environment::{InImage, Parameters, preset_variables};
 use self::error::CommandFailure;
 pub use self::error::ProcessError;
-pub use self::gate::{Gate, real_clock};
 pub use self::group::Group;
 pub use self::hooks::{AgentPorts, Hooks};
 pub use self::input_errors::InputErrors;
+pub use self::isolation::{is_internal_file, refused_write};
 pub use self::log::Log;
-pub use self::policy::{Decision, KnownServers, Policy};
-pub use self::refusal::{Bypass, Client, Exposure, Refusal};
+pub use self::rotation::{Rotation, Server};
 pub use self::socket_thread::SocketThread;
-pub use self::sockets::{Peer, SocketWatcher, client_user};
-pub use self::user_postgres::{DirectAddress, UserPostgres, inherited_variables};
+pub use self::sockets::client_user;
 use crate::shell;
 use crate::spec::Test;
 
 /// Cleans up when its input ends, which also happens when this process is killed. The last line
-/// that it has read lists the process groups that have no mark. `$2` matches the marks.
+/// that it has read lists the process groups that have no mark. `$2` matches the marks, and `$3`
+/// has links to what the commands have created outside the directory `$1`.
 const CLEANER: &str = r#"trap '' INT TERM HUP
 while read -r line; do groups=$line; done
 for group in $groups; do kill -9 "-$group"; done
@@ -72,7 +72,9 @@ for round in 1 2 3 4 5 6 7 8; do
     [ -n "$files" ] || break
     for file in $files; do file=${file%/limits}; kill -9 "${file#/proc/}"; done
 done
-rm -rf "$1" || { sleep 1; chmod -R u+rwx "$1"; rm -rf "$1"; }"#;
+remove() { rm -rf "$1" || { sleep 1; chmod -R u+rwx "$1"; rm -rf "$1"; }; }
+for link in "$3"/*; do [ ! -L "$link" ] || remove "$(readlink "$link")"; done
+remove "$1""#;
 /// The time limit of a command that sends or reads data.
 pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -111,7 +113,6 @@ enum Scope<'a> {
     Trial(&'a Parameters),
     /// It builds records for all trials.
     Generator {
-        observer: Arc<dyn Observer>,
         prepare: &'a dyn Fn(&mut Command) -> io::Result<()>,
     },
     /// `--input-command` exists to read samples from the user's servers, so it has no limits.
@@ -126,16 +127,7 @@ impl Scope<'_> {
     fn clock(&self) -> Clock {
         match self {
             Scope::Trial(parameters) => parameters.clock.clone(),
-            Scope::Generator { .. } => real_clock(),
-            Scope::Samples => Clock::real(),
-        }
-    }
-
-    fn observer(&self) -> Option<Arc<dyn Observer>> {
-        match self {
-            Scope::Trial(parameters) => parameters.observer.clone(),
-            Scope::Generator { observer, .. } => Some(observer.clone()),
-            Scope::Samples => None,
+            Scope::Generator { .. } | Scope::Samples => Clock::real(),
         }
     }
 }
@@ -163,7 +155,7 @@ impl<'a> Script<'a> {
             words: &[self.command.to_owned()],
             is_script: true,
             captures: false,
-            directory: &self.test.directory,
+            directory: &self.parameters.working_directory(&self.test.directory),
             scope: Scope::Trial(&self.parameters),
         };
         self.workspace.start(&launch, self.test)
@@ -184,13 +176,13 @@ impl Workspace {
         let nanos = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
         let directory =
             std::env::temp_dir().join(format!("seedlog-{:07}-{nanos:09}", std::process::id()));
-        let directory = std::path::absolute(&directory).unwrap_or(directory);
         let created = std::fs::DirBuilder::new().mode(0o700).create(&directory);
-        created
-            .map_err(|error| ProcessError::Workspace { path: directory.clone(), source: error })?;
+        let directory = (created.and_then(|()| directory.canonicalize()))
+            .map_err(|source| ProcessError::Workspace { path: directory, source })?;
         let tracker = Tracker::new(nanos);
         let mut command = Command::new("/bin/sh");
-        command.args(["-c", CLEANER, "sh"]).arg(&directory).arg(tracker.pattern()).process_group(0);
+        command.args(["-c", CLEANER, "sh"]).arg(&directory).arg(tracker.pattern());
+        command.arg(directory.join(isolation::CREATED)).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         let child = descendants::spawn_untagged(&mut command)
             .map_err(|error| ProcessError::Shell { source: error })?;
@@ -232,7 +224,11 @@ impl Workspace {
         scope: Scope<'_>,
     ) -> Result<Group<'_>, ProcessError> {
         let words = &[command.to_owned()];
-        let directory = &test.directory;
+        let copy = match &scope {
+            Scope::Trial(parameters) => parameters.working_copy.as_ref(),
+            Scope::Generator { .. } | Scope::Samples => test.fixtures.working_copy.as_ref(),
+        };
+        let directory = &overlay::in_copy(copy, &test.directory);
         self.start(&Launch { words, is_script: true, captures: true, directory, scope }, test)
     }
 
@@ -269,30 +265,28 @@ impl Workspace {
             parameters.export(&mut command, test)?;
         }
         let clock = launch.scope.clock();
-        let observer = launch.scope.observer();
         let mut contained = None;
         let spawn = || -> io::Result<_> {
-            if let Scope::Generator { prepare, .. } = &launch.scope {
+            if let Scope::Generator { prepare } = &launch.scope {
                 prepare(&mut command)?;
             }
             if let Some(path) = parameters.and_then(|it| it.stdin.as_ref()) {
                 command.stdin(std::fs::File::open(path)?);
             }
-            if let Some(parameters) = parameters.filter(|_| test.options.isolate) {
+            if let Some(parameters) = parameters.filter(|_| test.isolation.is_some()) {
                 let network = parameters.network.as_ref().expect("an isolated trial has networks");
                 match image {
                     Some(image) => {
                         contained = Some(network.contain(&mut command, &image.container)?)
                     }
-                    None => network
-                        .isolate_with_files(&mut command, &parameters.trust.replaced_files)?,
+                    None => network.isolate(&mut command, &parameters.trust.replaced_files)?,
                 }
             }
             let (reader, writer) = io::pipe()?;
             let stdout = if launch.captures { Stdio::piped() } else { writer.try_clone()?.into() };
             command.stdout(stdout).stderr(writer);
             let find_sibling = || contained.as_ref()?.take_process();
-            let spawned = self.tracker.spawn(&mut command, &clock, observer, &find_sibling)?;
+            let spawned = self.tracker.spawn(&mut command, &find_sibling)?;
             // This closes the writing end of the pipe in this process.
             drop(command);
             Ok(Group::new(self, spawned, reader, test.secrets.clone(), clock))

@@ -7,6 +7,8 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use seedlog_isolation::below;
+
 use super::{Parameters, ProcessError};
 use crate::spec::Test;
 
@@ -14,6 +16,12 @@ use crate::spec::Test;
 const PARENTS: usize = 3;
 /// A larger directory, such as `/tmp`, is not a part of the project.
 const MAX_PARENT_ENTRIES: usize = 500;
+
+/// Returns a working directory, or its place in a copy that stands for `/`.
+pub fn in_copy(copy: Option<&PathBuf>, directory: &Path) -> PathBuf {
+    let place = copy.and_then(|copy| Some(below(copy, &directory.canonicalize().ok()?)));
+    place.unwrap_or_else(|| directory.into())
+}
 
 /// Returns the working directory of the application, and creates it if the trial needs its own.
 pub fn working_directory(test: &Test, parameters: &Parameters) -> Result<PathBuf, ProcessError> {
@@ -23,7 +31,7 @@ pub fn working_directory(test: &Test, parameters: &Parameters) -> Result<PathBuf
             files.insert(path.clone(), parameters.directory.join(&template.name));
         }
     }
-    let real = &test.application_directory;
+    let real = &parameters.working_directory(&test.application_directory);
     if files.is_empty() {
         return Ok(real.clone());
     }
@@ -34,7 +42,7 @@ pub fn working_directory(test: &Test, parameters: &Parameters) -> Result<PathBuf
 /// `files` has the file to which each relative path leads.
 fn create(real: &Path, root: &Path, files: &BTreeMap<PathBuf, PathBuf>) -> io::Result<PathBuf> {
     let real = real.canonicalize()?;
-    let overlay = root.join(real.strip_prefix("/").unwrap_or(&real));
+    let overlay = below(root, &real);
     if root.exists() {
         return Ok(overlay);
     }
@@ -49,12 +57,18 @@ fn create(real: &Path, root: &Path, files: &BTreeMap<PathBuf, PathBuf>) -> io::R
     for directory in directories.filter(|directory| real.join(directory).is_dir()) {
         link_entries(&real.join(directory), &overlay.join(directory))?;
     }
-    for (parent, copy) in real.ancestors().zip(overlay.ancestors()).skip(1).take(PARENTS) {
+    link_parents(&real, &overlay)?;
+    Ok(overlay)
+}
+
+/// Gives the parents of a copy the entries of those of its original.
+pub fn link_parents(real: &Path, copy: &Path) -> io::Result<()> {
+    for (parent, copy) in real.ancestors().zip(copy.ancestors()).skip(1).take(PARENTS) {
         if parent.read_dir().is_ok_and(|mut entries| entries.nth(MAX_PARENT_ENTRIES).is_none()) {
             link_entries(parent, copy)?;
         }
     }
-    Ok(overlay)
+    Ok(())
 }
 
 fn link_entries(real: &Path, copy: &Path) -> io::Result<()> {

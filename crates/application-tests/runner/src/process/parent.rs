@@ -5,7 +5,6 @@
 
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use seedlog::time::Timestamp;
@@ -25,11 +24,8 @@ pub const REPORT: u8 = b'!';
 /// The start time of the test, in such a process.
 pub static START_TIME: OnceLock<Timestamp> = OnceLock::new();
 
-/// The trial sees neither the sockets nor the processes of the machine.
 #[derive(Deserialize, Serialize)]
 pub enum Query {
-    TcpListener(u16),
-    UnixListener(PathBuf),
     Generator {
         number: usize,
         request: String,
@@ -41,11 +37,6 @@ pub enum Query {
 /// Returns the time near which a value counts as read from a clock. No trial moves it.
 pub fn present() -> Timestamp {
     START_TIME.get().copied().unwrap_or_else(wall_clock)
-}
-
-/// Returns whether a path is in the directory that only this trial sees.
-pub fn is_private_path(path: &Path) -> bool {
-    controller().and_then(|it| it.fixed_path()).is_some_and(|directory| path.starts_with(directory))
 }
 
 pub fn frame(value: &impl Serialize) -> Vec<u8> {

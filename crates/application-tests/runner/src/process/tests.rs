@@ -120,18 +120,7 @@ fn a_signal_reaches_a_daemon_and_no_other_process() {
 #[cfg(target_os = "linux")]
 fn the_activity_of_descendants_is_visible() {
     let fixture = Fixture::new();
-    let outside = Fixture::new();
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
-    let directory = outside.workspace.directory.canonicalize().unwrap();
-    std::fs::write(directory.join("read"), "").unwrap();
-    let group = fixture.start(&format!(
-        "cd {directory:?}; bash -c 'exec 3<>/dev/tcp/127.0.0.1/{} 4>written 5<read \
-         6>\"$TMPDIR/a\"; echo; while :; do :; done'; true",
-        address.port()
-    ));
-    assert_eq!(group.peers(), [address]);
-    assert_eq!(group.written_files(), [directory.join("written")]);
+    let group = fixture.start("bash -c 'echo; while :; do :; done'; true");
     let busy = Some(Duration::from_millis(100));
     assert!(becomes_true(|| group.busy_time() > busy));
     group.signal(Signal::SIGKILL);

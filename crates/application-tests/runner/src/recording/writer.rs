@@ -37,6 +37,8 @@ impl Recorder {
         if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
             return Err(io::Error::other("it is not a regular file"));
         }
+        // Renaming the draft to a symbolic link would replace the link.
+        let path = &path.canonicalize().unwrap_or_else(|_| path.into());
         let draft = path.with_added_extension(format!("{}.part", std::process::id()));
         let mut file = File::create_new(&draft)?;
         writeln!(file, "{MAGIC}{VERSION}")?;

@@ -139,7 +139,6 @@ pub struct Outcome {
     /// The name of the invariant that the finding violates.
     invariant: Option<String>,
     name: String,
-    undeclared_servers: Vec<String>,
     inputs: Vec<String>,
     dependencies: Vec<String>,
     /// What follows the replay file in the command that repeats the trial.
@@ -177,7 +176,6 @@ impl Outcome {
             entry: None,
             invariant: None,
             name: test.name.clone(),
-            undeclared_servers: Vec::new(),
             inputs: test.origins.clone(),
             dependencies: [&test.stores[..], &test.services].concat(),
             rerun_options: test.rerun_options.clone(),
@@ -404,13 +402,6 @@ impl Outcome {
             outcome.advice_rows += 1;
             outcome.trial_rows += 1;
         }
-        let refused = network::attempts(&results)
-            .into_iter()
-            .filter(|attempt| attempt.is_obstacle() && !attempt.is_isolated);
-        outcome
-            .undeclared_servers
-            .extend(refused.filter(|_| findings.is_empty()).map(|attempt| attempt.to.to_string()));
-        outcome.undeclared_servers.dedup();
         outcome.resume.clone_from(&results.resume);
         outcome.totals = Totals::new(test, &results, time);
         outcome.rows.extend(accept::rows(test, &results));
@@ -455,12 +446,6 @@ impl Outcome {
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
-    }
-
-    /// Returns the refused servers that have left it undecided, as `--ignore-call` takes them.
-    #[must_use]
-    pub fn undeclared_servers(&self) -> &[String] {
-        &self.undeclared_servers
     }
 
     /// Adds the files that were written for its trial.

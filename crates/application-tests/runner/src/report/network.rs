@@ -30,13 +30,8 @@ pub fn rows(test: &Settings, results: &Results) -> Vec<Row> {
     }
     let normal = results.sample.as_ref().map(|example| &example.trial.observations.clock);
     if !test.isolate && normal.is_some_and(|clock| !clock.is_traced) {
-        return vec![(
-            "missed",
-            "short connections to undeclared servers, because the application was not traced"
-                .into(),
-        )];
-    } else if groups.is_empty() && test.isolate {
-        return vec![("network", "isolated".into())];
+        let missed = "other servers and files that the application may use, without isolation";
+        return vec![("missed", missed.into())];
     }
     let texts = groups
         .into_iter()

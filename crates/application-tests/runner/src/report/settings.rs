@@ -60,7 +60,7 @@ impl Settings {
             has_file: test.has_file && test.spec.fault.is_none(),
             shard: test.shard,
             keep_going: test.options.keep_going,
-            isolate: test.options.isolate,
+            isolate: test.is_isolated(),
             invariants: test.queries.iter().map(|query| query.invariant.name.clone()).collect(),
             has_check: test.spec.check.is_some(),
             origins: test.origins().iter().map(ToString::to_string).collect(),

@@ -36,9 +36,7 @@ impl<'a> Accounting<'a> {
         let measurements = measure(baseline, &baseline.scope.claims, trial, &review.judgment);
         let mut suspects = Vec::new();
         // A missing output may have been meant for a refused server.
-        for violation in
-            review.violations().into_iter().filter(|_| !trial.history.has_refused_connection())
-        {
+        for violation in review.violations().into_iter().filter(|_| !trial.history.has_refusal()) {
             let round = review.round_of(violation);
             let example = Example { trial: trial.clone(), round };
             let acceptance =

@@ -8,7 +8,7 @@ use crate::cluster::TargetError;
 use crate::dependency::DependencyError;
 use crate::fault::InvalidFault;
 use crate::inputs::InputError;
-use crate::process::{DirectAddress, ProcessError};
+use crate::process::ProcessError;
 use crate::spec::SpecError;
 use crate::trial::Fatal;
 
@@ -29,12 +29,15 @@ pub enum SearchError {
     Workspace(#[from] ProcessError),
     #[error(transparent)]
     Image(#[from] crate::spec::ImageError),
-    #[error(transparent)]
-    Isolation(#[from] seedlog_isolation::Unavailable),
+    #[error(
+        "nothing was run, because the commands cannot be kept from your servers and files here: \
+         {0}; to run them with access to both, pass --no-isolation"
+    )]
+    NoIsolation(seedlog_isolation::Unavailable),
+    #[error("image: {0}")]
+    NoContainers(seedlog_isolation::Unavailable),
     #[error(transparent)]
     Dependency(#[from] DependencyError),
-    #[error(transparent)]
-    DirectAddress(#[from] DirectAddress),
     #[error(transparent)]
     Trial(#[from] Fatal),
     /// A store cannot be prepared before the first trial.

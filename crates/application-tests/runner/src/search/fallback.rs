@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use seedlog_clock::{Clock, Unavailable};
-
 use crate::clock::ClockUsage;
 use crate::spec::Test;
 
@@ -16,7 +14,7 @@ const MIN_BLOCKED: Duration = Duration::from_millis(300);
 #[derive(Debug, thiserror::Error)]
 pub enum Fallback {
     #[error(transparent)]
-    Unavailable(#[from] Unavailable),
+    Unavailable(#[from] seedlog_scheduler::Error),
     #[error("the cluster of --kafka runs in real time")]
     Kafka,
     #[error("{0}")]
@@ -48,8 +46,7 @@ pub fn check_system(test: &Test) -> Result<(), Fallback> {
     if test.kafka.is_some() {
         return Err(Fallback::Kafka);
     }
-    Clock::simulated()?;
-    Ok(())
+    Ok(seedlog_scheduler::check()?)
 }
 
 pub fn check_trial(usage: &ClockUsage) -> Result<(), Fallback> {

@@ -57,7 +57,7 @@ fn run<T>(
 ) -> Result<T, FirstRunError> {
     let secrets = &RefCell::new(test.secrets.clone());
     let redact = |text: String| secrets.borrow().redact(text).into_inner();
-    match with_context(test, secrets, console, work) {
+    match with_context(test, None, secrets, console, work) {
         _ if (console.is_interrupted)() => Err(FirstRunError::Interrupted),
         Ok(result) => Ok(result),
         Err(SearchError::Store(error)) => Err(FirstRunError::Store(redact(error.to_string()))),

@@ -45,8 +45,8 @@ pub fn measure(
         let results = judgment.results.get(round.inputs.start..end).unwrap_or_default();
         let is_finished = round.is_complete && !results.iter().any(is_open);
         // A check that has failed may not have printed all tokens.
-        let is_counted = (next.is_some() || !judgment.has_check_failed)
-            && !trial.history.has_refused_connection();
+        let is_counted =
+            (next.is_some() || !judgment.has_check_failed) && !trial.history.has_refusal();
         let has_tokens = results.iter().any(|result| !matches!(result, Delivery::NotJudged(_)));
         let has_doubt = next.is_none() && trial.history.doubt.is_some();
         let mut counts = BTreeMap::new();

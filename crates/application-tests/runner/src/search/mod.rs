@@ -28,6 +28,7 @@ mod progress;
 mod results;
 mod scheduler;
 mod scope;
+mod self_test;
 mod sequence;
 mod shrink;
 mod start_cache;
@@ -39,6 +40,8 @@ use std::sync::Mutex;
 use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
 
+use seedlog_isolation::{Support, check_containers};
+
 use crate::baseline::Baseline;
 use crate::blind_spots::describe_container;
 use crate::clock::ClockKind;
@@ -48,12 +51,11 @@ use crate::coverage::Extent;
 use crate::dependency::{PreparedStore, check_services, postgres_server, prepare_stores};
 use crate::discovery::TopicChoice;
 use crate::fault::Fault;
-use crate::inventory::{Gap, Status};
 use crate::plan::validate;
-use crate::process::{UserPostgres, Workspace, inherited_variables, lock};
+use crate::process::{Workspace, lock};
 use crate::report::{Outcome, describe_baseline};
 use crate::secrets::Secrets;
-use crate::spec::Test;
+use crate::spec::{DirectServers, Isolation, Test};
 use crate::trial::{Context, Seed, Shared, run_setup};
 use crate::undecided::ReasonId;
 pub use accept::{failed_call, is_acceptable};
@@ -68,6 +70,7 @@ pub use monitor::Times;
 pub use results::{BaselineSource, Finding, Reruns, Results, Topics};
 use scheduler::Jobs;
 pub use scope::Skipped;
+pub(crate) use self_test::self_test;
 
 /// Without `--budget`, how long a test may take for its essential faults.
 const MAX_ESSENTIAL_TIME: Duration = Duration::from_secs(20 * 60);
@@ -120,22 +123,28 @@ fn start_dependencies(
     prepare_stores(test, console.progress, console.is_interrupted).map_err(SearchError::Store)
 }
 
-fn protect_user_postgres(
+/// Chooses how to isolate the commands, and loads their images.
+fn with_isolation(
     test: &Test,
-    server: Option<&seedlog_postgres::Server>,
+    workspace: &Workspace,
     console: &Console<'_>,
-) -> Result<UserPostgres, SearchError> {
-    let Some(server) = server else { return Ok(UserPostgres::default()) };
-    let servers = UserPostgres::new(test, server.address(), &inherited_variables());
-    servers.check_options(test)?;
-    if !servers.redirected.is_empty() {
-        let names = Vec::from_iter(servers.redirected.keys().map(String::as_str)).join(", ");
-        (console.line)(&format!(
-            "note: inherited variables that name the server of --postgres lead to the trial's \
-             copy instead: {names}"
-        ));
+) -> Result<Test, SearchError> {
+    let mut test = test.clone();
+    let scratch = workspace.directory.join("check");
+    if test.options.has_images() {
+        check_containers(&scratch).map_err(SearchError::NoContainers)?;
+        test.deployments = test.load_images(console.progress, &console.is_interrupted)?;
+        test.add_file_secrets();
+        for note in test.deployments.values().filter_map(|deployment| deployment.describe_signal())
+        {
+            (console.line)(&note);
+        }
     }
-    Ok(servers)
+    if test.is_isolated() {
+        let support = Support::detect(&scratch).map_err(SearchError::NoIsolation)?;
+        test.isolation = Some(Isolation::new(&test, support.method)?);
+    }
+    Ok(test)
 }
 
 /// Shows the progress. After an interruption, names the databases that a second one would leave.
@@ -239,7 +248,8 @@ struct Mode<'a> {
 
 fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, SearchError> {
     let Mode { kafka, records, secrets, .. } = mode;
-    if test.spec.port.is_none() && test.spec.reset.is_none() && test.is_shared() {
+    let shares_data = test.has_common_places() && test.may_use_earlier_data();
+    if shares_data && test.spec.port.is_none() && test.spec.reset.is_none() {
         (console.line)(
             "warning: trials share data outside {dir}, and there is no --reset that clears it",
         );
@@ -248,16 +258,9 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, Se
         (console.line)(&format!("warning: {}", describe_container(&command)));
     }
     let started = Instant::now();
-    with_context(test, secrets, console, |context, console| {
-        let context = &Context { kafka, records, ..*context };
-        // Without isolation, a store or a stub implies that no topic is an output.
-        let may_have_outputs = test.options.isolate
-            && test.outputs.is_empty()
-            && !test.has_steps()
-            && !test.has_sink()
-            && mode.replayed.is_none()
-            && kafka.is_none();
-        if lacks_topics(test) || may_have_outputs {
+    with_context(test, kafka, secrets, console, |context, console| {
+        let context = &Context { records, ..*context };
+        if lacks_topics(test) {
             discover_and_test(context, mode, console, started)
         } else {
             test_topics(context, mode, console, started, None)
@@ -268,36 +271,27 @@ fn run(test: &Test, mode: Mode<'_>, console: &Console<'_>) -> Result<Outcome, Se
 /// Prepares what all trials share, and removes it after some work.
 fn with_context<T>(
     test: &Test,
+    kafka: Option<&Kafka>,
     secrets: &RefCell<Secrets>,
     console: &Console<'_>,
     work: impl FnOnce(&Context<'_>, &Console<'_>) -> Result<T, SearchError>,
 ) -> Result<T, SearchError> {
-    if test.options.isolate {
-        seedlog_isolation::Network::check()?;
-    }
     let workspace = Workspace::new(console.is_interrupted)?;
-    let mut test = test.clone();
-    if test.options.has_images() {
-        seedlog_isolation::Network::check_containers(&workspace.directory.join("check"))?;
-        test.deployments = test.load_images(console.progress, &console.is_interrupted)?;
-        test.add_file_secrets();
-        for note in test.deployments.values().filter_map(|deployment| deployment.describe_signal())
-        {
-            (console.line)(&note);
-        }
-    }
-    let test = &test;
-    // The inputs may need what the setup command creates.
-    let first = if test.options.has_setup() { &Test::without_options()? } else { test };
-    let mut inputs = crate::inputs::build(first, &workspace)?;
-    let mut stores = start_dependencies(test, console)?;
+    let mut test = with_isolation(test, &workspace, console)?;
+    let mut stores = start_dependencies(&test, console)?;
     let postgres = postgres_server(&stores);
-    let user_postgres = protect_user_postgres(test, postgres, console)?;
+    let brokers = kafka.iter().flat_map(|kafka| kafka.brokers.values().chain(&kafka.bootstrap));
+    let brokers = Vec::from_iter(brokers.copied());
+    let original = postgres.map(seedlog_postgres::Server::address);
+    let direct = DirectServers::new(&test, &brokers, original);
+    test.isolation.iter_mut().for_each(|isolation| isolation.direct = direct.clone());
+    // The inputs may need what the setup command creates.
+    let first = if test.options.has_setup() { &Test::without_options()? } else { &test };
+    let mut inputs = crate::inputs::build(first, &workspace)?;
     let databases = postgres.and_then(seedlog_postgres::Server::created_databases);
     let console = &Console { progress: &progress_with_cleanup(console, databases), ..*console };
     let shared = &Shared::default();
     let console = &Console { progress: &progress_with_warnings(console, shared), ..*console };
-    let mut test = test.clone();
     test.secrets.extend(postgres.iter().map(|server| server.password().into()));
     secrets.replace(test.secrets.clone());
     let without_stores = Context {
@@ -306,12 +300,9 @@ fn with_context<T>(
         workspace: &workspace,
         clock: test.options.clock.unwrap_or(ClockKind::Simulated),
         seed: Seed::default(),
-        occupied_ports: &[],
         stores: &[],
-        user_postgres: &user_postgres,
         kafka: None,
         start_cache: None,
-        may_trace: true,
         shared,
         records: false,
         starting: &AtomicUsize::new(0),
@@ -324,7 +315,10 @@ fn with_context<T>(
     }
     test.secrets.extend(inputs.secrets());
     secrets.replace(test.secrets.clone());
-    work(&Context { test: &test, inputs: &inputs, stores: &stores, ..without_stores }, console)
+    work(
+        &Context { test: &test, inputs: &inputs, stores: &stores, kafka, ..without_stores },
+        console,
+    )
 }
 
 /// Runs the command of `--setup`, and returns the test that starts with its results.
@@ -434,9 +428,7 @@ fn run_with_fallback(
     match result {
         Err(SearchError::Clock(reason)) if options.clock.is_none() && !options.exact => {
             (console.line)(&format!("using the real clock, because {reason}"));
-            // What the clock does not support, such as a debugger, may not work under any tracer.
-            let may_trace = !matches!(reason, Fallback::Unsupported(_));
-            let context = Context { clock: ClockKind::Real, may_trace, ..*context };
+            let context = Context { clock: ClockKind::Real, ..*context };
             let mut attempt = run_with_cache(&context, mode, console, started, preparation)?;
             attempt.results.fallback = Some(reason.to_string());
             Ok(attempt)
@@ -548,15 +540,6 @@ impl Search<'_> {
         replayed: Option<&[Fault]>,
         results: &mut Results,
     ) -> Result<(), SearchError> {
-        // Without a tracer, nothing keeps the load of a search from such a server.
-        if baseline
-            .inventory
-            .entries
-            .values()
-            .any(|status| *status == Status::Unknown(Gap::NoProxy))
-        {
-            return Ok(());
-        }
         match replayed {
             Some(faults) => self.replay(baseline, faults, results)?,
             None if baseline.loses_without_faults => {

@@ -4,7 +4,6 @@
 //! clock changes the outputs. If it does not, the baseline depends only on the two seeded runs.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -21,7 +20,7 @@ use crate::clock::ClockKind;
 use crate::coverage::Example;
 use crate::fault_free::{expects_fixed_inputs, random_loss};
 use crate::history::Destination;
-use crate::obstacle::{Failure, instance_conflict, unused_dependency};
+use crate::obstacle::{Failure, unused_dependency};
 use crate::rules::names::may_have_state;
 use crate::spec::{Test, Transport};
 use crate::trial::{Context, End, Fatal, Finished, Hint, Seed, run_without_faults};
@@ -34,15 +33,8 @@ const CANNOT_FLUSH: &str = "the application keeps its last outputs in a buffer, 
 const DIFFERED_ONCE: &str = "one of two runs with the real clock and without faults had another \
     result than all other runs; look for a race";
 
-/// Returns a port on which every run has listened, so that a second instance may not get it.
-fn fixed_port(test: &Test, runs: &[Finished]) -> Option<u16> {
-    let [one, other] = runs else { return None };
-    let mut common = one.observations.ports.intersection(&other.observations.ports);
-    common.next().copied().filter(|_| !test.options.isolate)
-}
-
 pub fn lacks_server(run: &Finished) -> bool {
-    run.history.has_refused_connection()
+    run.history.has_refusal()
 }
 
 /// Names the files that the application wrote outside its trial, or the directory that has them.
@@ -66,20 +58,6 @@ fn randomly_named_files(runs: &[Finished]) -> Option<String> {
         })
     };
     shared_files(runs).filter(|_| runs.len() > 1 && runs.iter().all(has_own_file))
-}
-
-/// Returns the servers that every run has used without a proxy, if they were only sampled.
-fn other_servers(runs: &[Finished]) -> Vec<SocketAddr> {
-    let peers = runs
-        .iter()
-        .take(1)
-        .filter(|run| !run.observations.clock.is_traced)
-        .flat_map(|run| run.observations.peers.iter().copied());
-    let is_other = |peer: &SocketAddr| {
-        let mut all = runs.iter().map(|run| &run.observations);
-        all.all(|seen| seen.peers.contains(peer) && !seen.ports.contains(&peer.port()))
-    };
-    peers.filter(is_other).collect()
 }
 
 /// Returns why faults could show nothing about the dependencies of the application.
@@ -185,18 +163,6 @@ impl Search<'_> {
             return Ok(vec![real, simulated]);
         }
         Ok(runs)
-    }
-
-    /// Returns whether the application works as in a run while another instance has its port.
-    fn tolerates_used_port(&self, port: u16, run: &Finished) -> Result<bool, SearchError> {
-        let context = Context { occupied_ports: &[port], ..*self.context };
-        let trial = |_: usize, is_aborted: &dyn Fn() -> bool| {
-            Ok(run_without_faults(&context, is_aborted, &|_| {})?)
-        };
-        let activity = "running the application while its port is in use";
-        let other =
-            scheduler::run_one_until(self.console, activity, &self.console.is_interrupted, &trial)?;
-        Ok(other.is_some_and(|other| self.have_same_end(run, &other)))
     }
 
     /// Runs the application several times. One at a time, it stops after a failure.
@@ -428,30 +394,12 @@ impl Search<'_> {
         match self.compare(&runs) {
             Ok(mut baseline) => {
                 baseline.can_coexist = can_coexist;
-                baseline.fixed_port = fixed_port(self.context.test, &runs);
-                // Both runs could have the port in their private networks, or one after the other.
-                if let Some(port) =
-                    baseline.fixed_port.filter(|_| self.context.clock.is_simulated())
-                {
-                    let is_tolerant = self.tolerates_used_port(port, &runs[0])?;
-                    baseline.can_coexist &= is_tolerant;
-                    baseline.fixed_port.take_if(|_| is_tolerant);
-                    let may_share_network = !runs[1].observations.clock.disturbances.is_empty();
-                    if may_share_network && !is_tolerant {
-                        self.jobs = Jobs::ONE;
-                    }
-                }
-                if baseline.fixed_port.is_some() {
-                    let step = instance_conflict(self.context.test, baseline.fixed_port);
-                    (self.console.line)(&format!("note: the application has a fixed port; {step}"));
-                }
                 let source = BaselineSource {
                     runs: [runs[0].id, runs[1].id],
                     count: baseline.count(),
                     scope: baseline.scope.clone(),
-                    sampled_servers: other_servers(&runs),
+                    sampled_servers: Vec::new(),
                 };
-                source.add_servers_to(&mut baseline);
                 results.source = Some(source);
                 self.note_unexplained_failures();
                 self.note_replaced_runs(&baseline, &runs);

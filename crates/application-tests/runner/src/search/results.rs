@@ -31,6 +31,7 @@ pub struct BaselineSource {
     pub runs: [usize; 2],
     pub count: usize,
     pub scope: Scope,
+    /// Only older recordings have any.
     pub sampled_servers: Vec<SocketAddr>,
 }
 

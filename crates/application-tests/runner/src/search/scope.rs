@@ -138,7 +138,7 @@ impl Search<'_> {
             reasons.push(ReasonId::NoSecondInstance.with(format!(
                 "a paused instance could not be replaced, because two instances cannot run at \
                  once; {}",
-                instance_conflict(test, baseline.fixed_port)
+                instance_conflict(test)
             )));
         }
         let mut required: Vec<Action> = Vec::new();

@@ -1,12 +1,12 @@
 //! Reads the log, the commands, the variables and the files of an application for topic names.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use seedlog::collections::CompactSort as _;
 
 use super::advice::project_files;
 use crate::discovery::{FirstRun, Guesses};
-use crate::process::inherited_variables;
 use crate::spec::Test;
 
 const MAX_FILE_BYTES: u64 = 100_000;
@@ -39,8 +39,11 @@ pub fn guess(test: &Test, run: &FirstRun) -> Vec<String> {
             argument.split(' ').for_each(|word| add_file(&mut guesses, &directory.join(word)));
         }
     }
-    for (name, value) in inherited_variables().iter().filter(|(name, _)| name.contains("TOPIC")) {
-        guesses.add_settings(&format!("{name}={value}"));
+    let variables = BTreeMap::from_iter(std::env::vars_os());
+    for (name, value) in
+        variables.iter().filter(|(name, _)| name.to_string_lossy().contains("TOPIC"))
+    {
+        guesses.add_settings(&format!("{}={}", name.display(), value.display()));
     }
     test.templates.iter().for_each(|template| guesses.add_settings(&template.text));
     let mut in_log = Guesses::default();

@@ -69,17 +69,20 @@ impl Session for Unobserved {
 pub struct Balancer {
     targets: Arc<Targets>,
     has_seen_server: bool,
-    /// There is none for UDP, or in a private network, which routes the port itself.
+    /// There is none for UDP, or in a private network, whose router has the rotation.
     proxy: Option<Proxy>,
 }
 
 impl Balancer {
     /// Follows the running instances, and sets `{http-port}` for the next command.
     pub fn update(&mut self, servers: &[Server], parameters: &mut Parameters) {
+        if parameters.network.is_some() {
+            parameters.http_port = lock(&parameters.rotation).update(servers);
+            return;
+        }
         let direct = servers.first().map(|server| server.address.port());
         if let Some(first) = direct
             && !std::mem::replace(&mut self.has_seen_server, true)
-            && parameters.network.is_none()
             && port::open_address(first).is_some()
         {
             self.proxy = Proxy::start_with(

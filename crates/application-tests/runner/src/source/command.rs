@@ -89,10 +89,6 @@ impl Source for CommandSource<'_> {
         self.running.as_ref().map(|running| running.deadline)
     }
 
-    fn command(&self) -> Option<&Group<'_>> {
-        self.running.as_ref().map(|running| &running.group)
-    }
-
     fn is_done(&self, _: &dyn Cluster, _: &History) -> bool {
         self.bursts.is_empty() && self.running.is_none()
     }

@@ -6,8 +6,6 @@ mod command;
 mod http;
 mod steps;
 
-use std::net::SocketAddr;
-
 use seedlog::time::Instant;
 
 pub use self::command::CommandSource;
@@ -16,15 +14,7 @@ pub use self::steps::{StepContext, StepDone, StepRunner, Task};
 use crate::cluster::Cluster;
 use crate::history::History;
 use crate::inputs::Input;
-use crate::instance::Instance;
-use crate::process::{Group, ProcessError};
-
-/// A running instance that accepts connections.
-#[derive(Clone, Debug)]
-pub struct Server {
-    pub instance: Instance,
-    pub address: SocketAddr,
-}
+use crate::process::{ProcessError, Server};
 
 pub trait Source {
     /// Begins to send some inputs.
@@ -42,11 +32,6 @@ pub trait Source {
 
     /// Returns whether all inputs so far have arrived or failed.
     fn is_done(&self, cluster: &dyn Cluster, history: &History) -> bool;
-
-    /// Returns the command that it is running.
-    fn command(&self) -> Option<&Group<'_>> {
-        None
-    }
 }
 
 /// Writes the inputs to their topics.

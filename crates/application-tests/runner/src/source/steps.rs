@@ -212,12 +212,6 @@ impl<'a> StepRunner<'a> {
         self.queued.is_empty() && self.delayed.is_empty() && self.running.is_empty()
     }
 
-    pub fn commands(&self) -> impl Iterator<Item = &Group<'a>> {
-        self.running.iter().filter_map(|running| {
-            if let Work::Command { group, .. } = &running.work { Some(&**group) } else { None }
-        })
-    }
-
     /// Returns when `poll` is due at the latest.
     pub fn deadline(&self) -> Option<Instant> {
         let running = self.running.iter().map(|running| match &running.work {

@@ -297,6 +297,9 @@ impl Test {
         if self.spec.allow_remote || self.kafka.as_ref().is_some_and(|kafka| kafka.allows_remote) {
             options.push_str(" --allow-remote");
         }
+        if self.options.no_isolation {
+            options.push_str(" --no-isolation");
+        }
         if self.has_other_command {
             let command = &self.spec.command;
             let syntax = Syntax::of_command(command, &self.application_directory);

@@ -25,7 +25,7 @@ const MAX_SECRET_BYTES: u64 = 1 << 20;
 #[non_exhaustive]
 pub struct ContainerOptions {
     /// Run the application in an image: an OCI layout, the archive of `docker save`, or a name that
-    /// Docker or Podman has. A command replaces the image's CMD. Implies --isolate.
+    /// Docker or Podman has. A command replaces the image's CMD.
     #[arg(long, value_name = "ARCHIVE|NAME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,

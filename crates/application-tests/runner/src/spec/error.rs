@@ -18,6 +18,10 @@ use crate::secrets::UnreadableFile;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SpecError {
+    #[error("an image always runs in isolation; remove --no-isolation")]
+    ImageWithoutIsolation,
+    #[error("writable: {}: {source}; create it first, or name its directory", path.display())]
+    Writable { path: PathBuf, source: io::Error },
     #[error(transparent)]
     Container(#[from] super::InvalidContainer),
     #[error("env-file: {file} cannot be read: {source}; create it, or set its variables instead")]

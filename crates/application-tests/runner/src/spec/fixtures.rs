@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use seedlog::ids::TopicName;
+use seedlog_isolation::SavedFiles;
 use seedlog_schemas::Registry;
 
 use super::{SearchOptions, Spec, SpecError, Test, add_topic};
@@ -41,6 +42,10 @@ pub struct Fixtures {
     pub registry: Registry,
     /// The original of each trial's `{dir}`.
     pub directory: Option<PathBuf>,
+    /// Its changes to other files, with namespaces.
+    pub files: SavedFiles,
+    /// Without them, the original of each trial's copy of the working directories.
+    pub working_copy: Option<PathBuf>,
 }
 
 impl Test {

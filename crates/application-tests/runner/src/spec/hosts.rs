@@ -1,4 +1,4 @@
-//! Checks `--host`, which says where an address leads under `--isolate`.
+//! Checks `--host`, which says where an address leads.
 
 use seedlog::collections::CompactSort as _;
 use seedlog::config::suggestion;
@@ -34,7 +34,7 @@ pub enum HostTarget {
 
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidHost {
-    #[error("hosts: they apply only to a private network; add --isolate")]
+    #[error("hosts: they apply only to a private network; remove them or --no-isolation")]
     NotIsolated,
     #[error("hosts: write each like db:5433=postgres, without a scheme, a user or a path")]
     Syntax,
@@ -47,7 +47,7 @@ pub enum InvalidHost {
 impl Test {
     /// Returns the hosts in the order in which they apply: those with a port come first.
     pub(super) fn parse_hosts(&self) -> Result<Vec<Host>, InvalidHost> {
-        if !self.options.isolate && !self.options.hosts.is_empty() {
+        if self.options.no_isolation && !self.options.hosts.is_empty() {
             return Err(InvalidHost::NotIsolated);
         }
         let hosts = self.options.hosts.iter().map(|given| self.parse_host(given));

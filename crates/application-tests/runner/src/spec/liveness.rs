@@ -15,7 +15,9 @@ pub struct Liveness {
 pub enum InvalidProbe {
     #[error("liveness: write it like 'GET /health' or 'GET :9000/health'")]
     Syntax,
-    #[error("liveness: instances cannot share a port; add --isolate, or listen on {{http-port}}")]
+    #[error(
+        "liveness: with --no-isolation, instances cannot share a port; listen on {{http-port}}"
+    )]
     SharedPort,
 }
 
@@ -28,9 +30,9 @@ impl Liveness {
             _ if !path.bytes().all(|byte| byte.is_ascii_graphic()) => Err(InvalidProbe::Syntax),
             None if port.is_empty() => Ok(None),
             None => Err(InvalidProbe::Syntax),
-            Some(_) if !options.isolate => Err(InvalidProbe::SharedPort),
+            Some(_) if options.no_isolation => Err(InvalidProbe::SharedPort),
             Some(digits) => digits.parse().map(Some).map_err(|_| InvalidProbe::Syntax),
         };
-        Ok(Some(Liveness { port: port?, path: path.into(), is_isolated: options.isolate }))
+        Ok(Some(Liveness { port: port?, path: path.into(), is_isolated: !options.no_isolation }))
     }
 }

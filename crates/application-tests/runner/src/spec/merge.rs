@@ -40,16 +40,18 @@ impl SearchOptions {
     /// Adds the options of a file before those of the command line, whose classes replace the
     /// file's.
     pub(super) fn add(&mut self, file: SearchOptions) {
-        for path in self.password_file.iter_mut().chain(&mut self.env_file) {
+        for path in
+            self.password_file.iter_mut().chain(&mut self.env_file).chain(&mut self.writable)
+        {
             *path = absolute(path.as_ref()).display().to_string();
         }
         self.container.make_paths_absolute();
         let has_setup = self.setup.is_some();
         merge_fields!(self, file:
             accept, clock, env_file, exact, ignore_call, ignore_error, ignore_file, ignore_process,
-            ignore_topic, invariant, isolate, keep_going, liveness, one_of, output_file,
-            plain_start, reruns, s3, schedule_seed, scram_password, setup, setup_timeout, skip,
-            start_time, step, trial, upgrade;
+            ignore_topic, invariant, isolate, keep_going, liveness, no_isolation, one_of,
+            output_file, plain_start, reruns, s3, schedule_seed, scram_password, setup,
+            setup_timeout, skip, start_time, step, trial, upgrade, writable;
             except container, containers, faults, hosts, http_failure, mongodb, mysql,
             password_file, redis, setup_jobs
         );

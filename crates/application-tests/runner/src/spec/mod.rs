@@ -7,6 +7,7 @@ mod classes;
 mod commands;
 mod container;
 mod dependency;
+mod direct;
 mod dotenv;
 mod environment;
 mod error;
@@ -17,6 +18,7 @@ mod hosts;
 mod images;
 mod inspection;
 mod invariants;
+mod isolation;
 mod judging;
 mod keys;
 mod liveness;
@@ -53,6 +55,7 @@ pub use self::accept::Accepted;
 use self::container::name_of_image;
 pub use self::container::{ContainerOptions, InvalidContainer, SetupJob, Volume, VolumeSource};
 pub use self::dependency::{BULK_FAILURE, Backend, Effect, Route, Service, is_url, resolve};
+pub use self::direct::DirectServers;
 use self::environment::ConfigTemplate;
 pub use self::error::{AddressError, SpecError};
 pub use self::fixtures::{Fixtures, Header, StoredRecord, StoredTopic};
@@ -62,6 +65,7 @@ pub use self::hosts::{Host, HostTarget};
 pub use self::images::{Deployment, ImageError};
 pub use self::inspection::Inspection;
 pub use self::invariants::Query;
+pub use self::isolation::Isolation;
 pub use self::liveness::Liveness;
 use self::name::{is_name, name_of};
 use self::options::one_or_many;
@@ -168,6 +172,8 @@ pub struct Test {
     /// The working directory of the application.
     pub(crate) application_directory: PathBuf,
     pub(crate) kafka: Option<KafkaOptions>,
+    /// It is known once the test has started, and is `None` with `--no-isolation`.
+    pub(crate) isolation: Option<Isolation>,
     pub(crate) secrets: Secrets,
     /// The variables of `--env-file` that the environment does not have.
     pub(crate) file_variables: Variables,
@@ -439,9 +445,8 @@ impl Test {
             changed = file.changed;
             scenario = file.scenario;
         }
-        options.isolate |= options.has_images();
         // In a private network, every port leads to the cluster.
-        spec.port.take_if(|_| options.isolate);
+        spec.port.take_if(|_| !options.no_isolation);
         let processes = spec.processes(&options)?;
         options.upgrade.iter().try_for_each(|upgrade| upgrade.check(&processes))?;
         let claimed = claims::options(&spec)?;
@@ -492,6 +497,7 @@ impl Test {
             has_file: path.is_some(),
             has_other_command: runs_here,
             kafka: None,
+            isolation: None,
             tls: seedlog_logins::Tls::default(),
             repeats_loss: false,
             resume: None,
@@ -529,6 +535,8 @@ impl Test {
         let skips_stuck = self.options.skip.iter().any(|name| name == Kind::Stuck.key());
         if self.max_recovery.is_some() && skips_stuck {
             return Err(SpecError::RecoveryWithoutStuck);
+        } else if self.options.no_isolation && self.options.has_images() {
+            return Err(SpecError::ImageWithoutIsolation);
         }
         for (number, entry) in (1..).zip(&self.options.accept) {
             entry.check().map_err(|error| SpecError::from(error).at(format!("accept {number}")))?;
@@ -687,8 +695,28 @@ impl Test {
         names
     }
 
-    /// Returns whether trials would disturb each other through the sink or a port.
+    pub(crate) const fn is_isolated(&self) -> bool {
+        !self.options.no_isolation
+    }
+
+    /// Returns whether the options let a trial leave data for others.
+    pub(crate) fn has_common_places(&self) -> bool {
+        let mut services = self.services.iter();
+        self.options.no_isolation
+            || !self.options.writable.is_empty()
+            || self.direct_addresses().next().is_some()
+            || services.any(|service| !matches!(service.backend, Backend::Stub))
+    }
+
+    /// Returns whether trials would disturb each other through the sink or a port. Without
+    /// namespaces, they share what they create in `/tmp`.
     pub(crate) fn is_shared(&self) -> bool {
+        let has_overlay = self.isolation.as_ref().is_some_and(Isolation::has_namespaces);
+        self.may_use_earlier_data() && (self.has_common_places() || !has_overlay)
+    }
+
+    /// Returns whether a script may use a place that existed before its trial.
+    pub(crate) fn may_use_earlier_data(&self) -> bool {
         let Spec { check, reset, send_command, tcp, port, .. } = &self.spec;
         let stores = Vec::from_iter(self.products().map(|product| format!("{{{}", product.option)));
         let mut placeholders = vec!["{dir}", "SEEDLOG_DIR"];

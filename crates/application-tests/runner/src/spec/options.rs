@@ -229,21 +229,29 @@ pub struct Process {
 #[serde(default, rename_all = "kebab-case", expecting = "a table")]
 #[non_exhaustive]
 pub struct SearchOptions {
-    /// Give each instance a private network, on Linux. Addresses such as `kafka:9092` and `db:5432`
-    /// lead to the servers of the test, instances can listen on the same port, and nothing else is
-    /// reachable.
-    #[arg(long)]
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    /// It has no effect, because every test is isolated.
+    #[arg(long, hide = true)]
+    #[serde(skip_serializing)]
     pub isolate: bool,
+    /// Run the commands with access to your servers and files, on a system that cannot isolate
+    /// them, such as macOS. A test file cannot set this.
+    #[arg(long)]
+    #[serde(skip)]
+    pub no_isolation: bool,
+    /// A file or a directory whose changes are kept, and seen by all trials. Other changes are
+    /// discarded or refused. Can be repeated.
+    #[arg(long, value_name = "PATH")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub writable: Vec<String>,
     /// The command that starts the next version of the application. Deploys then also go to that
     /// version and back.
     #[arg(long, value_name = "COMMAND")]
     pub(crate) upgrade: Option<Upgrade>,
     /// A probe such as 'GET /health'. An instance that has passed it is restarted after three
-    /// failures, 10 s apart. With --isolate, 'GET :9000/health' names a port.
+    /// failures, 10 s apart. 'GET :9000/health' names a port.
     #[arg(long, value_name = "ROUTE")]
     pub liveness: Option<String>,
-    /// Where an address leads under --isolate, such as `db:5433=postgres`: to `kafka`, `registry`,
+    /// Where an address leads, such as `db:5433=postgres`: to `kafka`, `registry`,
     /// a database, a name of --http or --tcp, or a process. With `ignore`, connections are refused
     /// and are not outputs. Can be repeated.
     #[arg(long = "host", alias = "hosts", value_name = "HOST[:PORT]=SERVER")]

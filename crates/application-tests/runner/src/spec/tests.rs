@@ -34,7 +34,6 @@ fn mistakes_name_the_option_and_the_fix() {
         (Spec { http: vec!["api=https://localhost".into()], ..spec() }, "without TLS"),
         (Spec { http: vec!["dir".into()], ..spec() }, "the name dir is in use"),
         (Spec { budget: Some("soon".into()), ..spec() }, "budget: expected a duration"),
-        (Spec { port: Some(9092), instances: Some(2), ..spec() }, "only one process"),
         (
             Spec { reset: Some("a {env:SEEDLOG_UNSET}".into()), ..spec() },
             "SEEDLOG_UNSET is not set",
@@ -313,7 +312,7 @@ fn a_replay_file_keeps_the_network_and_an_empty_database_but_no_password() {
                 hosts = { DB = 'postgres', '[::1]:25' = 'ignore' }\n";
     let test = read(text, spec()).unwrap();
     let replay = read(&test.replay_file(&[], None), Spec::default()).unwrap();
-    assert!(replay.options.isolate && replay.stores()[0].source.is_none());
+    assert!(replay.is_isolated() && replay.stores()[0].source.is_none());
     assert_eq!(Vec::from_iter(replay.hosts.iter().map(|host| &host.name)), ["::1", "db"]);
     let test = read("[test]\nscram-password = 'made up-1'", spec()).unwrap();
     let file = test.replay_file(&[], None);
@@ -323,10 +322,10 @@ fn a_replay_file_keeps_the_network_and_an_empty_database_but_no_password() {
 #[test]
 fn hosts_and_the_paths_of_templates_are_checked() {
     for (keys, expected) in [
-        ("hosts = 'a=kafka'", "add --isolate"),
-        ("isolate = true\nhosts = 'a:b=kafka'", "like db:5433=postgres"),
-        ("isolate = true\nhosts = 'a=redis'", "add --redis"),
-        ("isolate = true\nhosts = 'a=kafak'", "\"kafka\""),
+        ("no-isolation = true", "no-isolation"),
+        ("hosts = 'a:b=kafka'", "like db:5433=postgres"),
+        ("hosts = 'a=redis'", "add --redis"),
+        ("hosts = 'a=kafak'", "\"kafka\""),
         ("template = '../a=a.toml'", "inside the working directory"),
         ("template = '/a=a.toml'", "inside the working directory"),
     ] {
@@ -363,7 +362,6 @@ fn a_replay_file_keeps_the_images_of_processes_and_jobs() {
     let images = containers.values().map(|options| options.image.as_deref().unwrap());
     assert_eq!(Vec::from_iter(images), ["./mail.tar", "tool", "shop"]);
     assert_eq!(containers["mail"].volume, ["data:/data"]);
-    assert!(test.options.isolate);
 }
 
 #[test]
@@ -390,7 +388,7 @@ fn each_process_can_have_a_grace_period_without_an_image() {
     let saved = test.replay_file(&[], None);
     for test in [test, read(&saved, Spec::default()).unwrap()] {
         assert_eq!(["a", "b"].map(|name| test.grace_period(name).unwrap().as_secs()), [5, 90]);
-        assert!(!test.options.isolate && test.containers().is_empty());
+        assert!(test.containers().is_empty());
     }
 }
 

@@ -1,11 +1,9 @@
 //! Checks the options that exempt writes from the verdict.
 
-use std::net::SocketAddr;
-
 use seedlog::config::suggestion;
 
+use super::Test;
 use super::error::SpecError;
-use super::{Backend, Test};
 use crate::history::HostPort;
 
 fn check_name(option: &str, kind: &str, name: &str, known: &[&str]) -> Result<(), SpecError> {
@@ -20,17 +18,14 @@ fn check_name(option: &str, kind: &str, name: &str, known: &[&str]) -> Result<()
     })
 }
 
+fn is_address(call: &str) -> bool {
+    HostPort::parse(call).is_some() || call.starts_with(['/', '.'])
+}
+
 impl Test {
-    /// Returns the servers of `--ignore-call`, `--tcp` and `--http`.
-    pub(crate) fn named_addresses(&self) -> Vec<SocketAddr> {
-        let waivers = self.options.ignore_call.iter();
-        let mut all: Vec<SocketAddr> = waivers.filter_map(|call| call.parse().ok()).collect();
-        for service in &self.services {
-            if let Backend::Tcp(addresses) | Backend::Mock { addresses, .. } = &service.backend {
-                all.extend(addresses);
-            }
-        }
-        all
+    /// Returns the addresses and the sockets of `--ignore-call`.
+    pub(crate) fn direct_addresses(&self) -> impl Iterator<Item = &String> {
+        self.options.ignore_call.iter().filter(|call| is_address(call))
     }
 
     /// Checks the names, and writes each call with single spaces and its dependency's exact name.
@@ -49,7 +44,7 @@ impl Test {
         let products = Vec::from_iter(self.products());
         known.extend(products.iter().map(|product| product.name));
         for call in &mut self.options.ignore_call {
-            if HostPort::parse(call).is_some() || call.starts_with(['/', '.']) {
+            if is_address(call) {
                 continue;
             }
             let mut words: Vec<&str> = call.split_whitespace().collect();

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::shell::{self, Role};
-use crate::spec::{Deployment, Test};
+use crate::spec::{Deployment, Fixtures, Test};
 
 /// The first version of Node.js with `NODE_COMPILE_CACHE`.
 const NODE_WITH_CACHE: [u32; 2] = [22, 1];
@@ -170,6 +170,13 @@ impl<'a> Application<'a> {
         deployment.image.locate(&path).filter(|_| !is_in_volume)
     }
 
+    /// Returns whether the trials see a file as it is, and not as the setup has built it.
+    pub fn is_as_on_disk(&self, path: &Path) -> bool {
+        let Fixtures { files, working_copy, .. } = &*self.test.fixtures;
+        working_copy.is_none()
+            && path.canonicalize().is_ok_and(|path| !files.changed().contains(&path))
+    }
+
     fn read_script(&self, word: &str) -> Option<String> {
         let path = self.locate(Path::new(word)).filter(|path| path.is_file())?;
         let mut bytes = Vec::new();
@@ -192,12 +199,35 @@ impl<'a> Application<'a> {
         })
     }
 
-    /// Returns whether Python compiles its modules again at each start of a container.
+    /// Returns whether the Kafka client in the virtual environment of a program has no bytecode, as
+    /// after an installation with uv. Trials cannot add it.
+    fn has_uncompiled_client(&self, program: &str) -> bool {
+        let search_path = self.variable("PATH").unwrap_or_default();
+        let directories = std::env::split_paths(&search_path).filter(|_| !program.contains('/'));
+        let candidates = directories.map(|directory| directory.join(program));
+        let found = candidates.chain(self.locate(Path::new(program))).find(|path| path.is_file());
+        let entries = |path: PathBuf| path.read_dir().into_iter().flatten().flatten();
+        let libraries = found.and_then(|path| Some(path.parent()?.with_file_name("lib")));
+        let versions = libraries.into_iter().flat_map(entries);
+        let packages = versions.flat_map(|version| entries(version.path().join("site-packages")));
+        let clients =
+            packages.filter(|package| package.file_name().to_string_lossy().contains("kafka"));
+        let clients =
+            clients.map(|client| client.path()).filter(|path| path.join("__init__.py").exists());
+        let are_compiled = Vec::from_iter(clients.map(|path| path.join("__pycache__").exists()));
+        !are_compiled.is_empty() && !are_compiled.contains(&true)
+    }
+
+    /// Returns whether Python compiles its modules again in each trial, or at each start.
     pub fn loses_bytecode(&self) -> bool {
-        let is_python = |word: &String| word.rsplit('/').take(1).any(|it| it.starts_with("python"));
-        self.deployment.is_some()
-            && (self.all_words.iter().any(is_python) || self.variable("PYTHON_VERSION").is_some())
-            && !self.is_precompiled()
+        let is_python =
+            |word: &&String| word.rsplit('/').take(1).any(|it| it.starts_with("python"));
+        let program = self.all_words.iter().find(is_python);
+        if self.deployment.is_none() {
+            return self.test.is_isolated()
+                && program.is_some_and(|program| self.has_uncompiled_client(program));
+        }
+        (program.is_some() || self.variable("PYTHON_VERSION").is_some()) && !self.is_precompiled()
     }
 
     pub fn has_node_cache(&self) -> bool {

@@ -52,6 +52,7 @@ pub struct CachedStart {
 fn unpack(application: &Application<'_>, directory: &Path) -> Option<PathBuf> {
     let words = &application.words;
     let jar = application.locate(JarArgument::find(words)?.path(words))?;
+    application.is_as_on_disk(&jar).then_some(())?;
     boot_jar::unpack(&jar, directory)
         .inspect_err(|error| info!(%error, "the jar stays packed"))
         .ok()?

@@ -9,7 +9,6 @@ use std::time::Instant as RealInstant;
 use seedlog_clock::Clock;
 use seedlog_sim_live::server::RegistryServer;
 
-use super::error::Fatal;
 use super::machine::Hint;
 use super::record::{Job, State};
 use super::seed::Seed;
@@ -18,7 +17,7 @@ use crate::cluster::{Cluster, ClusterError, Kafka, KafkaCluster, SimulatedCluste
 use crate::dependency::PreparedStore;
 use crate::history::History;
 use crate::inputs::Inputs;
-use crate::process::{KnownServers, Peer, Policy, UserPostgres, Workspace, lock, real_clock};
+use crate::process::{Workspace, lock};
 use crate::queries::KnownColumns;
 use crate::spec::Test;
 use crate::start_cache::StartCache;
@@ -34,8 +33,8 @@ pub struct Shared {
     /// The processes that have passed their liveness probe without faults.
     pub(super) live_processes: Mutex<BTreeSet<String>>,
     pub(super) known_columns: KnownColumns,
-    /// The servers whose content `--check` judges. Every command may use them.
-    pub(super) checked_servers: Mutex<Vec<Peer>>,
+    /// Whether commands write in their working directories, and the trials have no overlay.
+    pub(super) needs_copy: AtomicBool,
     /// The distinct lines to show while trials run.
     pub warnings: Mutex<Vec<String>>,
     /// The first failure that any trial has shown. The test cannot hold after it.
@@ -62,16 +61,11 @@ pub struct Context<'a> {
     pub workspace: &'a Workspace,
     pub clock: ClockKind,
     pub seed: Seed,
-    /// The ports on which the test listens, as another instance would.
-    pub occupied_ports: &'a [u16],
     pub stores: &'a [PreparedStore],
-    pub user_postgres: &'a UserPostgres,
     pub kafka: Option<&'a Kafka>,
     pub start_cache: Option<&'a StartCache>,
     /// Whether trials record their clusters.
     pub records: bool,
-    /// Whether the application can be traced with the real clock.
-    pub may_trace: bool,
     pub shared: &'a Shared,
     /// The number of trials whose application has not fetched yet.
     pub starting: &'a AtomicUsize,
@@ -96,19 +90,14 @@ impl<'a> Context<'a> {
         })
     }
 
-    pub(super) fn new_clock(&self) -> Result<Clock, Fatal> {
-        if self.clock.is_simulated() {
-            return Ok(Clock::simulated()?);
-        }
-        Ok(if self.may_trace { real_clock() } else { Clock::real() })
-    }
-
     /// Returns whether trials use nothing outside, and so can have a network and a time of their
     /// own.
     pub fn is_self_contained(&self) -> bool {
         self.clock.is_simulated()
             && !self.shared.uses_host.load(Ordering::Relaxed)
+            && self.test.isolation.is_some()
             && self.test.outside_servers().is_empty()
+            && self.test.direct_addresses().next().is_none()
     }
 
     /// Returns whether the trial only starts the application, to fill the start cache.
@@ -118,19 +107,6 @@ impl<'a> Context<'a> {
 
     pub(super) fn recording(&self, root: &Path) -> Option<PathBuf> {
         self.records.then(|| root.with_extension("rec"))
-    }
-
-    pub(super) fn policy(&self) -> Policy {
-        let brokers =
-            self.kafka.iter().flat_map(|kafka| kafka.brokers.values().chain(&kafka.bootstrap));
-        let known = KnownServers {
-            brokers: brokers.copied().collect(),
-            postgres: self.user_postgres.clone(),
-            checked: lock(&self.shared.checked_servers).clone(),
-        };
-        let mut policy = Policy::new(self.test, self.workspace, known);
-        policy.is_self_contained = self.is_self_contained();
-        policy
     }
 }
 

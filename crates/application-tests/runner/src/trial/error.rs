@@ -9,7 +9,7 @@ use crate::dependency::{DependencyError, Unsafe};
 use crate::fault::InvalidFault;
 use crate::history::Name;
 use crate::inputs::InputError;
-use crate::process::{Bypass, Client, ProcessError, Refusal};
+use crate::process::{Client, ProcessError};
 use crate::queries::BadQuery;
 
 #[derive(Debug)]
@@ -80,18 +80,10 @@ pub enum Fatal {
     Step(String),
     #[error(transparent)]
     Query(#[from] Box<BadQuery>),
-    #[error(transparent)]
-    Clock(#[from] seedlog_clock::Unavailable),
-    #[error("--isolate: {0}")]
-    Isolation(#[from] seedlog_isolation::Unavailable),
-    #[error("--isolate: a private network has failed: {0}")]
+    #[error("a private network has failed: {0}")]
     Network(std::io::Error),
     #[error(transparent)]
     Fault(#[from] InvalidFault),
-    #[error(transparent)]
-    Bypass(#[from] Bypass),
-    #[error(transparent)]
-    Refusal(#[from] Refusal),
     #[error(transparent)]
     Unsafe(#[from] Unsafe),
     #[error(transparent)]
@@ -122,17 +114,12 @@ pub struct Forwarded {
 impl Fatal {
     /// Returns whether the user's own systems may have been changed.
     pub const fn is_harmful(&self) -> bool {
-        matches!(
-            self,
-            Fatal::Bypass(_)
-                | Fatal::Unsafe(_)
-                | Fatal::Forwarded(Forwarded { is_harmful: true, .. })
-        )
+        matches!(self, Fatal::Unsafe(_) | Fatal::Forwarded(Forwarded { is_harmful: true, .. }))
     }
 
     pub fn may_be_due_to_clock(&self) -> bool {
         matches!(self, Fatal::Store(error) if error.kind() == StoreErrorKind::Start)
-            || matches!(self, Fatal::Clock(_) | Fatal::Dependency(_) | Fatal::Scheduler(_))
+            || matches!(self, Fatal::Dependency(_) | Fatal::Scheduler(_))
             || matches!(self, Fatal::Forwarded(error) if error.may_be_due_to_clock)
     }
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
-use seedlog::collections::{CollectTree as _, CompactSort as _};
+use seedlog::collections::CollectTree as _;
 use seedlog::time::{Timestamp, millis};
 use seedlog_logins::Tls;
 use seedlog_scheduler::{Controller, Error, ForkBlocker, Running, Settings};
@@ -25,7 +25,7 @@ use crate::clock::Conditions;
 use crate::history::ObservationLog;
 use crate::inputs::generate;
 use crate::process::parent::{self, LOG_VARIABLE, QUERY, Query, REPORT, frame, read_frame};
-use crate::process::{Peer, lock, port, tcp_listener, unix_listener};
+use crate::process::{lock, port};
 use crate::queries::Columns;
 use crate::spec::Test;
 use crate::transcript::Transcript;
@@ -60,8 +60,7 @@ enum Report {
 struct Ending {
     result: Result<Option<Finished<ObservationLog>>, Forwarded>,
     uses_tls: bool,
-    uses_host: bool,
-    checked_servers: Vec<Peer>,
+    needs_copy: bool,
     live_processes: BTreeSet<String>,
     known_columns: Columns,
 }
@@ -86,8 +85,6 @@ fn merge_columns(known: &mut Columns, new: Columns) {
 
 fn answer(test: &Test, query: Query) -> Vec<u8> {
     match query {
-        Query::TcpListener(port) => frame(&tcp_listener(port)),
-        Query::UnixListener(path) => frame(&unix_listener(&path)),
         Query::Generator { number, request } => {
             frame(&generate(number, request).map_err(|error| error.to_string()))
         }
@@ -210,8 +207,7 @@ impl Fork<'_> {
                 .map(|trial| trial.map(|trial| self.to_log(trial, settings)))
                 .map_err(Fatal::forward),
             uses_tls: test.tls.is_used(),
-            uses_host: shared.uses_host.load(Ordering::Relaxed),
-            checked_servers: lock(&shared.checked_servers).clone(),
+            needs_copy: shared.needs_copy.load(Ordering::Relaxed),
             live_processes: lock(&shared.live_processes).clone(),
             known_columns: lock(&shared.known_columns).clone(),
         }));
@@ -293,15 +289,9 @@ impl Fork<'_> {
         if ending.uses_tls {
             test.tls.set_used();
         }
-        if ending.uses_host {
-            shared.use_host();
-        }
+        shared.needs_copy.fetch_or(ending.needs_copy, Ordering::Relaxed);
         // A trial with faults must not change the others, which may run before or after it.
         if !matches!(self.purpose, Purpose::Faults { .. }) {
-            let mut servers = lock(&shared.checked_servers);
-            servers.extend(ending.checked_servers);
-            servers.compact_sort();
-            servers.dedup();
             lock(&shared.live_processes).extend(ending.live_processes);
             merge_columns(&mut lock(&shared.known_columns), ending.known_columns);
         }

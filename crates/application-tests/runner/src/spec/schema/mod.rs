@@ -84,7 +84,8 @@ impl Table {
     /// Adds a key for each option of `sim test` that a file can have.
     fn options(self) -> Table {
         let command = SearchOptions::augment_args(Spec::augment_args(Command::new("test")));
-        command.get_arguments().fold(self, |table, option| {
+        let options = command.get_arguments().filter(|option| option.get_id() != "no_isolation");
+        options.fold(self, |table, option| {
             let name = option.get_id().as_str().replace('_', "-");
             table.key(&name, option_type(&name, option), &describe_option(option))
         })

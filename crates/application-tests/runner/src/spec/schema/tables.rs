@@ -42,7 +42,7 @@ pub fn definitions() -> Value {
 
 fn test() -> Table {
     let description = "The application, its inputs and the search. Most keys are also options of \
-        `sim test`: `--isolate` is `isolate = true`.";
+        `sim test`: `--keep-going` is `keep-going = true`.";
     Table::new("[test]", description)
         .options()
         .key("directory", string(), "The working directory of all commands, relative to the file.")

@@ -201,7 +201,7 @@ impl<'a> Containers<'a> {
         };
         let paths = BTreeSet::from_iter(files_in_layer(&started.writable_layer));
         let roots = [Root { path: &started.writable_layer, label: "/" }];
-        let mut found = Vec::from_iter(files::survey(&paths, &roots, finder));
+        let mut found = Vec::from_iter(files::survey(&paths, Path::new("/"), &roots, finder));
         found.retain(|(label, file)| !file.is_log(label));
         found.compact_sort_by_key(|(_, file)| !file.has_tokens);
         let labels = found.into_iter().map(|(label, _)| self.test.redact(&label));

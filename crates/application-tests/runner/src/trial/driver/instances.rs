@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant as RealInstant};
 
 use nix::sys::signal::Signal;
 use seedlog::collections::CollectTree as _;
 use seedlog_clock::Clock;
-use seedlog_isolation::Network;
-use seedlog_scheduler::{Controller, controller};
+use seedlog_isolation::{Network, below};
+use seedlog_scheduler::controller;
 use seedlog_sim_judge::trial::Runtime;
 
 use super::Context;
@@ -22,16 +22,15 @@ use crate::dependency::Proxies;
 use crate::files::{self, Root};
 use crate::history::{ErrorCounts, History, WrittenFile};
 use crate::instance::Instance;
-use crate::process::parent::is_private_path;
 use crate::process::{
-    AgentPorts, Client, Gate, Group, Hooks, InputErrors, Log, Parameters, ProcessError, lock, port,
+    AgentPorts, Client, Group, Hooks, InputErrors, Log, Parameters, ProcessError, lock, port,
 };
 use crate::spec::Inspection;
 use crate::trial::error::Fatal;
 use crate::trial::machine::{Event, Port, Probe};
 use crate::trial::record::{Note, Observations};
 
-pub const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
 const OBSERVATION_INTERVAL: Duration = Duration::from_millis(100);
 /// A list of sockets costs more than a skipped minute, so the simulated interval grows each time.
 const OBSERVATION_GROWTH: u32 = 2;
@@ -40,19 +39,19 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 const SPRING_PATTERNS: [&str; 3] = ["o.s.k.", "org.springframework.kafka", "ntainer#"];
 
 /// Limits how often some work is done. The cluster waits meanwhile, so slow work is done rarely.
-pub struct Throttle {
+struct Throttle {
     clock: Clock,
     interval: Duration,
     next: RealInstant,
 }
 
 impl Throttle {
-    pub fn new(clock: Clock, interval: Duration) -> Throttle {
+    fn new(clock: Clock, interval: Duration) -> Throttle {
         Throttle { interval, next: clock.now(), clock }
     }
 
     /// Does the work if it is due.
-    pub fn run<T>(&mut self, work: impl FnOnce() -> T) -> Option<T> {
+    fn run<T>(&mut self, work: impl FnOnce() -> T) -> Option<T> {
         let started = self.clock.now();
         if started < self.next {
             return None;
@@ -106,12 +105,9 @@ pub struct Instances<'a> {
     parameters: Parameters,
     /// The router of the other commands, if the trial is isolated.
     pub router: Option<TrialRouter>,
-    pub gate: Arc<Gate>,
     running: BTreeMap<Instance, Running<'a>>,
     pub containers: Containers<'a>,
     logs: BTreeMap<Instance, Log>,
-    /// The addresses of the cluster.
-    brokers: BTreeSet<SocketAddr>,
     sampled: RealInstant,
     probing: Throttle,
     observing: Throttle,
@@ -124,16 +120,13 @@ impl<'a> Instances<'a> {
         context: &'a Context<'a>,
         parameters: Parameters,
         router: Option<TrialRouter>,
-        gate: Arc<Gate>,
     ) -> Instances<'a> {
         Instances {
-            gate,
             context,
             router,
             containers: Containers::new(context.test, &parameters),
             running: BTreeMap::new(),
             logs: BTreeMap::new(),
-            brokers: BTreeSet::new(),
             sampled: RealInstant::now(),
             probing: Throttle::new(parameters.clock.clone(), PROBE_INTERVAL),
             observing: Throttle::new(Clock::real(), OBSERVATION_INTERVAL),
@@ -141,10 +134,6 @@ impl<'a> Instances<'a> {
             observations: Observations::default(),
             parameters,
         }
-    }
-
-    pub const fn is_traced(&self) -> bool {
-        self.parameters.clock.is_traced()
     }
 
     pub fn groups(&self) -> impl Iterator<Item = (&Instance, &Group<'a>)> {
@@ -171,25 +160,24 @@ impl<'a> Instances<'a> {
         let first_port = test.spec.port.unwrap_or(0);
         let bootstrap =
             cluster.listen(slot, instance.name(), first_port).map_err(Fatal::Cluster)?;
-        self.brokers.extend(brokers(&bootstrap));
         let http_port = port::free().map_err(Fatal::Command)?;
         let mut parameters = Parameters {
             bootstrap,
             dependencies: proxies.listen(Some(&instance)).map_err(Fatal::Dependency)?,
             instance: Some(number),
-            observer: Some(self.gate.observer(Client::Application(instance.process().into()))),
             http_port: Some(http_port),
             hooks: self.hooks_for(&instance).map_err(Fatal::Command)?,
             ..self.parameters.clone()
         };
         if let Some(router) = &self.router {
             let own = TrialRouter {
+                client: Client::Application,
                 instance: Some(instance.clone()),
                 brokers: brokers(&parameters.bootstrap),
-                proxies: proxies.addresses(Some(&instance)),
+                proxies: proxies.entrances(Some(&instance)),
                 ..router.clone()
             };
-            let network = own.into_network(&parameters.clock)?;
+            let network = own.into_network()?;
             router.networks.add_member(&instance, &network, http_port);
             parameters.network = Some(network);
         }
@@ -200,8 +188,6 @@ impl<'a> Instances<'a> {
         parameters.cached_start = cache.and_then(|cache| cache.for_process(index));
         parameters.image =
             self.containers.prepare(instance.process(), instance.name(), &parameters)?;
-        // An observer would take the paths of a container for those of this machine.
-        parameters.observer.take_if(|_| parameters.image.is_some());
         let group = workspace
             .start_application(upgrade.unwrap_or(&test.processes[index].command), test, &parameters)
             .map_err(Fatal::Command)?;
@@ -335,21 +321,12 @@ impl<'a> Instances<'a> {
         }
     }
 
-    /// Records the sockets and the files of the instances from time to time.
+    /// Records the ports of the instances from time to time.
     pub fn observe(&mut self) {
-        let has_other_peers = controller().is_none_or(Controller::has_outside_server);
         let observed = self.observing.run(|| {
-            for (instance, running @ Running { group, network, .. }) in &self.running {
-                if network.is_none() && has_other_peers {
-                    let peers =
-                        group.peers().into_iter().filter(|peer| !self.brokers.contains(peer));
-                    self.observations.peers.extend(peers);
-                }
-                self.observations.ports.extend(running.listening_ports());
-                if !self.context.test.deployments.contains_key(instance.process()) {
-                    self.observations.files.extend(group.written_files());
-                }
-            }
+            self.observations
+                .ports
+                .extend(self.running.values().flat_map(Running::listening_ports));
         });
         if observed.is_some() && self.context.clock.is_simulated() {
             self.observing.interval *= OBSERVATION_GROWTH;
@@ -360,15 +337,12 @@ impl<'a> Instances<'a> {
         self.logs.values().map(Log::errors).sum()
     }
 
-    /// Records the connections that have passed the gate or a private network.
-    pub fn record_connections(&mut self, history: &mut History) -> Result<(), Fatal> {
+    /// Records what the commands have tried to reach, and what they could not change.
+    pub fn record_attempts(&mut self, history: &mut History) -> Result<(), Fatal> {
         self.containers.check()?;
-        let Some(TrialRouter { networks, .. }) = &self.router else {
-            self.gate.record(history);
-            return Ok(self.gate.check()?);
-        };
+        let Some(TrialRouter { networks, .. }) = &self.router else { return Ok(()) };
         // The refused address may be that of a process which has started since.
-        if history.has_refused_connection() {
+        if history.has_refusal() {
             self.listing.run(|| networks.listeners());
         }
         networks.record(history)
@@ -405,9 +379,8 @@ impl<'a> Instances<'a> {
         for log in self.logs.values() {
             log.input_errors().add_to(&mut errors, &inputs.finder);
         }
-        for text in
-            self.written_paths().iter().filter_map(|path| files::read_log(path, &inputs.finder))
-        {
+        let paths = self.written_paths().into_iter().map(|path| below(self.view(), &path));
+        for text in paths.filter_map(|path| files::read_log(&path, &inputs.finder)) {
             let mut found = InputErrors::default();
             text.lines().for_each(|line| found.add_line(&test.redact(line)));
             found.add_to(&mut errors, &inputs.finder);
@@ -415,29 +388,34 @@ impl<'a> Instances<'a> {
         errors
     }
 
+    /// Returns the directory that has what the commands see in `/`.
+    fn view(&self) -> &Path {
+        self.router.as_ref().map_or(Path::new("/"), |router| router.networks.files.root())
+    }
+
     fn written_paths(&self) -> BTreeSet<PathBuf> {
-        let mut paths = lock(&self.gate.files).clone();
-        paths.extend(self.observations.files.iter().cloned());
+        let mut paths = match &self.router {
+            Some(router) => lock(&router.networks.state).written.clone(),
+            None => files::files_in(&self.parameters.directory).into_iter().collect_tree(),
+        };
         paths.extend(self.containers.written_files(&self.parameters));
-        if !self.is_traced() {
-            paths.extend(files::files_in(&self.parameters.directory));
-        }
         paths
     }
 
     fn written_files(&mut self) -> BTreeMap<String, WrittenFile> {
-        let Context { test, inputs, workspace, .. } = *self.context;
+        let Context { test, inputs, .. } = *self.context;
         let paths = self.written_paths();
-        let shared = paths.iter().filter(|path| {
-            !path.starts_with(&workspace.directory) && !is_private_path(path) && path.is_file()
-        });
-        self.observations.files.extend(shared.cloned());
+        if let Some(TrialRouter { networks, .. }) = &self.router {
+            let is_shared = |path: &&PathBuf| networks.files.outlasts_trial(path) && path.is_file();
+            self.observations.files.extend(paths.iter().filter(is_shared).cloned());
+        }
+        let working_directory = self.parameters.working_directory(&test.application_directory);
         let mut roots = Vec::from_iter(self.containers.roots());
         roots.extend([
             Root { path: &self.parameters.directory, label: "{dir}" },
             Root { path: &self.parameters.temporary, label: "$TMPDIR" },
-            Root { path: &test.application_directory, label: "" },
+            Root { path: &working_directory, label: "" },
         ]);
-        files::survey(&paths, &roots, &inputs.finder)
+        files::survey(&paths, self.view(), &roots, &inputs.finder)
     }
 }

@@ -39,7 +39,7 @@ pub enum ProbeFailure {
     Status(u16),
     #[error("too many redirects")]
     Redirects,
-    #[error("a redirect to HTTPS, or to another port without --isolate, which is not followed")]
+    #[error("a redirect to HTTPS, or to another port with --no-isolation, which is not followed")]
     NotFollowed,
 }
 

@@ -1,10 +1,9 @@
-//! Connects a trial to its cluster, its proxies and its `instances`, and watches for a `bypass`.
-//! With the simulated clock, `skipping` serves them. With `--isolate`, they run in private
-//! `networks`, each of which has a `router`. `commands` prepares the scripts of a trial,
+//! Connects a trial to its cluster, its proxies and its `instances`. With the simulated clock,
+//! `skipping` serves them. They run in private `networks`, each of which has a `router`.
+//! `commands` prepares the scripts of a trial,
 //! `setup` runs those that precede the application, and `containers` has the files of those that
 //! run in images. An `inspection` looks into the application.
 
-mod bypass;
 mod commands;
 mod containers;
 mod inspection;
@@ -18,7 +17,6 @@ mod start_cache;
 mod user_rules;
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -33,7 +31,6 @@ use seedlog_sim_live::server::RegistryServer;
 use seedlog_supervisor::copy_tree;
 use tracing::info;
 
-use self::bypass::{Guard, Scripts};
 use self::commands::Commands;
 use self::inspection::Attachment;
 use self::instances::Instances;
@@ -53,7 +50,7 @@ use crate::dependency::{Proxies, ProxyAction, TrialStores};
 use crate::files::OutputFiles;
 use crate::history::History;
 use crate::obstacle::failed_login;
-use crate::process::{Client, Gate, Parameters, SocketThread, lock};
+use crate::process::{Client, Parameters, ProcessError, SocketThread, lock, working_copy};
 use crate::queries::{Checker, Occasion};
 use crate::sink::{Sink, write_inputs};
 use crate::source::{Source, StepRunner};
@@ -85,7 +82,6 @@ struct Driver<'a> {
     parameters: Parameters,
     /// The names of the cluster's rules.
     rules: BTreeSet<String>,
-    guard: Guard<'a>,
     prober: Prober,
     preparation: Option<Preparation<'a>>,
     instances: Instances<'a>,
@@ -116,8 +112,8 @@ pub fn with_tls_restart<T>(test: &Test, run: impl Fn() -> Result<T, Fatal>) -> R
     if !used_tls && test.tls.is_used() && !is_harmful { run() } else { result }
 }
 
-/// Runs a trial in this process, with its files in `root`. Returns `None` if it has learned of a
-/// server, and has to start again.
+/// Runs a trial in this process, with its files in `root`. Returns `None` if it has to start again
+/// in a copy of its working directory.
 pub fn drive(
     context: &Context<'_>,
     purpose: Purpose<'_>,
@@ -125,15 +121,12 @@ pub fn drive(
     root: &Path,
     recording: Option<PathBuf>,
 ) -> Result<Option<Finished>, Fatal> {
-    let clock = context.new_clock()?;
     let inputs = context.inputs.clone().with_partitions(purpose.partitions());
     let context = &Context { inputs: &inputs, ..*context };
     let sockets = SocketThread::start().map_err(|source| ClusterError::Runtime { source })?;
     let _runtime = sockets.enter();
-    let occupy = |port: &u16| TcpListener::bind((Ipv4Addr::UNSPECIFIED, *port));
-    let _listeners = Vec::from_iter(context.occupied_ports.iter().map(occupy));
     let acts_at_rest =
-        clock.is_simulated() && purpose.is_rerun() && !context.seed.has_long_delays();
+        context.clock.is_simulated() && purpose.is_rerun() && !context.seed.has_long_delays();
     let setup = Setup {
         test: context.test,
         inputs: context.inputs,
@@ -141,33 +134,29 @@ pub fn drive(
         clock: context.clock,
         acts_at_rest,
     };
-    let mut driver =
-        Driver::new(context, caller, clock, Trial::new(setup, purpose), root, recording)?;
+    let mut driver = Driver::new(context, caller, Trial::new(setup, purpose), root, recording)?;
     let stop = driver.run().err();
-    let lacks_host = driver.lacks_host();
-    let starts_again =
-        lacks_host || (driver.trial.job().is_none() && driver.declare_checked_servers());
-    let refusals = driver.finish_refusals(stop.as_ref());
+    let lacks_copy = driver.lacks_copy();
     let result = driver.finish(stop);
-    if lacks_host {
-        context.shared.use_host();
-    }
-    if !result.as_ref().is_err_and(Fatal::is_harmful) {
-        if starts_again {
-            return Ok(None);
-        }
-        refusals?;
+    if lacks_copy && !result.as_ref().is_err_and(Fatal::is_harmful) {
+        context.shared.needs_copy.store(true, Ordering::Relaxed);
+        return Ok(None);
     }
     let finished = result?;
     info!(end = %context.test.redact(&format!("{:?}", finished.end)), "the trial ends");
-    warn_of_servers(context, &finished.history);
     Ok(Some(finished))
 }
 
-fn warn_of_servers(context: &Context<'_>, history: &History) {
-    let undeclared =
-        history.connections.iter().filter(|attempt| attempt.is_obstacle() && !attempt.is_isolated);
-    undeclared.for_each(|attempt| context.shared.warn(attempt.refusal()));
+/// Copies the working directories if commands write there, and the trial has no overlay.
+fn copy_working_directories(context: &Context<'_>, root: &Path) -> Result<Option<PathBuf>, Fatal> {
+    let Context { test, shared, .. } = *context;
+    let needs_copy = shared.needs_copy.load(Ordering::Relaxed);
+    let Some(isolation) = test.isolation.as_ref().filter(|_| needs_copy) else { return Ok(None) };
+    let original = test.fixtures.working_copy.as_deref().unwrap_or(Path::new("/"));
+    let copy = root.join("work");
+    working_copy::create(&isolation.working_directories, original, &copy)
+        .map_err(ProcessError::WorkingCopy)?;
+    Ok(Some(copy))
 }
 
 fn create_files(context: &Context<'_>, parameters: &Parameters) -> Result<(), Fatal> {
@@ -198,18 +187,17 @@ impl<'a> Driver<'a> {
     fn new(
         context: &'a Context<'a>,
         caller: &'a Caller<'a>,
-        clock: Clock,
         trial: Trial<'a>,
         root: &Path,
         recording: Option<PathBuf>,
     ) -> Result<Driver<'a>, Fatal> {
         let Context { test, inputs, .. } = *context;
+        let clock = Clock::current();
         context.starting.fetch_add(1, Ordering::Relaxed);
         let starting = Some(Starting(context.starting));
         let stores = TrialStores::start(context.stores, test, inputs, &clock)?;
         let registry =
             RegistryServer::start(inputs.registry.clone(), 0).map_err(ClusterError::Start)?;
-        clock.add_server(registry.address().port());
         let cluster = context
             .start_cluster(registry.clone(), recording, trial.history(), &clock)
             .map_err(Fatal::Cluster)?;
@@ -226,24 +214,25 @@ impl<'a> Driver<'a> {
             inputs: root.join("inputs"),
             temporary: root.join("tmp"),
             registry: registry.url(),
-            redirected: context.user_postgres.redirected.clone(),
+            working_copy: copy_working_directories(context, root)?,
             variables: test.spec.env.clone(),
             file_variables: test.file_variables.clone(),
             clock: clock.clone(),
             ..Parameters::default()
         };
         create_files(context, &parameters)?;
-        let router = test.options.isolate.then(|| TrialRouter {
-            networks: Arc::new(Networks::new(test, root, &clock)),
+        let networks = Networks::new(context, root, cluster.ports())?;
+        let router = networks.map(|networks| TrialRouter {
+            networks: Arc::new(networks),
+            client: Client::Step,
             instance: None,
+            rotation: parameters.rotation.clone(),
             brokers: brokers(&parameters.bootstrap),
             registry: registry.clone(),
-            proxies: proxies.addresses(None),
+            proxies: proxies.entrances(None),
         });
-        let policy = Arc::new(context.policy());
-        let gate = Gate::new(router.is_none().then(|| policy.clone()));
-        let instances = Instances::new(context, parameters.clone(), router.clone(), gate.clone());
-        let commands = Commands { context, parameters: parameters.clone(), router, gate };
+        let instances = Instances::new(context, parameters.clone(), router.clone());
+        let commands = Commands { context, parameters: parameters.clone(), router };
         Ok(Driver {
             context,
             steps: commands.steps(trial.job().is_some())?,
@@ -252,7 +241,6 @@ impl<'a> Driver<'a> {
             deadline: Some(Instant::ZERO),
             starting,
             rules: BTreeSet::new(),
-            guard: Guard::new(context, policy, trial.job().is_none()),
             preparation: None,
             files: OutputFiles::of(test, &parameters, &inputs.finder),
             prober: Prober::new(lock(&context.shared.live_processes).clone()),
@@ -278,9 +266,8 @@ impl<'a> Driver<'a> {
         while let Some(deadline) = self.deadline {
             let activity =
                 Activity { job: self.trial.job(), suspects_failure: self.trial.suspects_failure() };
-            let is_unsupported = self.clock.unsupported().is_some()
-                || controller().is_some_and(Controller::has_unsupported_use);
-            if (self.caller.is_aborted)(activity) || is_unsupported || self.lacks_host() {
+            let is_unsupported = controller().is_some_and(Controller::has_unsupported_use);
+            if (self.caller.is_aborted)(activity) || is_unsupported || self.lacks_copy() {
                 return Err(Stop::Aborted);
             }
             let firings = if let Some(scheduler) = controller() {
@@ -307,58 +294,40 @@ impl<'a> Driver<'a> {
         Ok(())
     }
 
-    /// Returns whether a command needs a server that this trial cannot reach.
-    fn lacks_host(&self) -> bool {
-        self.commands.gate.has_allowed_server() && self.context.is_self_contained()
+    /// Returns whether a change to a working directory was refused, which a copy would allow.
+    fn lacks_copy(&self) -> bool {
+        let mut routers = self.instances.router.iter();
+        self.parameters.working_copy.is_none()
+            && routers.any(|router| lock(&router.networks.state).needs_copy)
     }
 
     fn clock_usage(&self) -> ClockUsage {
         let own = ClockUsage {
             real: self.started.elapsed(),
             idle_speed: self.skipping.idle_speed,
-            is_traced: self.clock.is_traced(),
-            unsupported: self.clock.unsupported().as_ref().map(ToString::to_string),
+            is_traced: self.instances.router.is_some(),
             ..ClockUsage::default()
         };
         let Some(usage) = controller().map(Controller::usage) else { return own };
+        // The scheduler sees only the relays to these servers.
+        let direct = self.trial.history().direct_servers.keys();
+        let mut outside_servers = usage.outside_servers;
+        outside_servers.extend(direct.map(|name| (name.clone(), usage.real_time)));
         ClockUsage {
             real: usage.real_time,
             skipped: own.real.saturating_sub(usage.real_time),
             unsupported: usage.unsupported,
-            outside_servers: usage.outside_servers,
+            outside_servers,
             disturbances: usage.disturbances.iter().map(ToString::to_string).collect(),
             ..own
         }
-    }
-
-    /// Looks for connections that bypass a proxy. Returns the real time until the next look.
-    fn poll_guard(&mut self) -> Result<Duration, Fatal> {
-        let mut scripts = Scripts::new();
-        scripts.extend(
-            self.preparation.as_ref().map(|command| (command.client.clone(), &command.group)),
-        );
-        let check = self.sink.as_ref().and_then(|sink| sink.running.as_ref());
-        scripts.extend(check.map(|(_, group)| (Client::Check, group)));
-        scripts.extend(self.source.command().map(|group| (Client::Send, group)));
-        scripts.extend(
-            self.steps.iter().flat_map(StepRunner::commands).map(|group| (Client::Step, group)),
-        );
-        scripts.retain(|_, group| !group.is_traced());
-        if scripts.is_empty() && self.clock.is_traced() {
-            return Ok(Duration::MAX);
-        }
-        Ok(self.guard.poll(&self.instances, &scripts)?)
     }
 
     /// Lets the application run until some time, or until a rule fires.
     fn serve(&mut self, until: Instant) -> Result<Vec<Firing>, Stop> {
         loop {
             self.release_commits()?;
-            let pause = self.poll_guard()?.min(if self.checker.is_some() {
-                QUERY_INTERVAL
-            } else {
-                POLL_INTERVAL
-            });
+            let pause = if self.checker.is_some() { QUERY_INTERVAL } else { POLL_INTERVAL };
             let history = self.trial.history_mut();
             let longest = until.since(self.cluster.now()).min(pause);
             let mut firings = self.cluster.poll(history, longest);
@@ -372,20 +341,15 @@ impl<'a> Driver<'a> {
 
     /// Adds the new records, rows and responses to the history.
     fn record(&mut self) -> Result<(), Stop> {
-        self.poll_refusals()?;
         let history = self.trial.history_mut();
         self.cluster.read(history).map_err(Stall::from)?;
         self.cluster.check().map_err(Fatal::Cluster)?;
-        self.instances.record_connections(history)?;
+        self.instances.record_attempts(history)?;
         let refused_at = history.refused_at.unwrap_or(self.cluster.now());
-        history.observed.refused_at = history.has_refused_connection().then_some(refused_at);
-        history.observed.has_outside_server |=
-            controller().is_some_and(Controller::has_outside_server);
-        if self.trial.job().is_some() {
-            warn_of_servers(self.context, self.trial.history());
-        } else if self.commands.gate.has_refused_application() {
-            return Err(Stall::NoProgress.into());
-        }
+        history.observed.refused_at = history.has_refusal().then_some(refused_at);
+        history.observed.has_outside_server |= controller().is_some_and(|scheduler| {
+            scheduler.has_outside_server() || !history.direct_servers.is_empty()
+        });
         self.poll_queries()?;
         self.poll_source_and_tables()
     }
@@ -534,7 +498,6 @@ impl<'a> Driver<'a> {
 
     /// Does what must precede the first input.
     fn prepare_inputs(&mut self) -> Result<Option<Event>, Stop> {
-        self.guard.check(&self.instances).map_err(Fatal::Bypass)?;
         let mut last = lock(self.context.first_write);
         let is_staggered = self.context.inputs.is_fixed && self.trial.job().is_none();
         if is_staggered
@@ -569,7 +532,6 @@ impl<'a> Driver<'a> {
 
     /// Ends the processes, and returns what was recorded.
     fn finish(mut self, stop: Option<Stop>) -> Result<Finished, Fatal> {
-        let bypass = self.guard.check(&self.instances);
         let clock_usage = self.clock_usage();
         if let Some(failure) = self
             .prober
@@ -587,7 +549,7 @@ impl<'a> Driver<'a> {
         }
         let history = self.trial.history_mut();
         self.cluster.finish(history);
-        self.instances.record_connections(history)?;
+        self.instances.record_attempts(history)?;
         let mut log = self.instances.finish(&*self.cluster, history);
         log.extend(sequence_note(history));
         let has_faults = history.events.iter().any(|event| event.fault().is_some());
@@ -599,17 +561,15 @@ impl<'a> Driver<'a> {
         log.compact_sort_by_key(|note| note.at);
         // Harm to the user's systems comes before any failure that may follow from it.
         self.proxies.check()?;
-        bypass?;
         queries?;
         let traffic = self.registry.traffic();
         history.observed.registry_requests = traffic.requests;
         let mut observations = self.instances.observations;
         observations.containers = std::mem::take(&mut self.instances.containers.stopped);
         let images = Vec::from_iter(self.context.test.deployments.values().map(|one| &one.image));
-        observations.sources = self.context.test.sources.mentioned_in(&log, &images);
+        let copy = self.parameters.working_copy.as_deref();
+        observations.sources = self.context.test.sources.mentioned_in(&log, &images, copy);
         observations.missing_schema = traffic.not_found;
-        observations.peers.remove(&self.registry.address());
-        observations.peers.retain(|peer| !self.proxies.has_address(*peer));
         observations.problems = self.proxies.problems();
         if let Some(router) = &self.instances.router {
             observations.problems.extend(router.networks.tls_problems());

@@ -8,15 +8,22 @@ use std::sync::{Arc, Mutex, Weak};
 
 use seedlog::collections::CollectTree as _;
 use seedlog_clock::Clock;
-use seedlog_isolation::Network;
+use seedlog_isolation::{Files, Network};
 use seedlog_logins::{Tls, TlsRelay};
+use seedlog_sim_live::server::BrokerPorts;
 
-use crate::history::{ConnectionOutcome, History, HostPort};
+use super::Context;
+use crate::dependency::Acceptor;
+use crate::history::{ConnectionOutcome, DirectServer, History, HostPort, RefusedWrite};
 use crate::instance::Instance;
 use crate::network::{ConnectionAttempt, Listeners, Opening, Routes};
-use crate::process::lock;
-use crate::spec::Test;
+use crate::process::{is_internal_file, lock, refused_write};
+use crate::spec::Isolation;
 use crate::trial::error::Fatal;
+
+/// Limits the list for an application that writes a file for each input.
+const MAX_WRITTEN_FILES: usize = 20_000;
+const MAX_REFUSED_WRITES: usize = 5;
 
 pub fn listening_ports(network: &Network) -> BTreeSet<u16> {
     network.listeners().into_iter().flatten().map(|address| address.port()).collect_tree()
@@ -44,11 +51,20 @@ pub struct State {
     pub count: u16,
     /// The ports of the trial's brokers, registry and proxies on the loopback address.
     pub server_ports: BTreeSet<u16>,
+    /// The proxies by those ports.
+    pub acceptors: BTreeMap<u16, Acceptor>,
     /// What the first client of each broker or store has done.
     pub openings: BTreeMap<HostPort, Opening>,
     pub attempts: Vec<ConnectionAttempt>,
     /// The attempts whose clients have not sent anything yet.
     pub silent: Vec<ConnectionAttempt>,
+    /// The servers that the application has used without a proxy, as the user has named them.
+    pub direct_servers: BTreeSet<String>,
+    /// The files that the application has written.
+    pub written: BTreeSet<PathBuf>,
+    /// Whether a change was refused that a copy of the working directories would allow.
+    pub needs_copy: bool,
+    refused_writes: BTreeSet<RefusedWrite>,
     pub failure: Option<io::Error>,
     /// The newest is first.
     members: Vec<Member>,
@@ -58,22 +74,51 @@ pub struct State {
 pub struct Networks {
     pub routes: Routes,
     pub state: Mutex<State>,
-    /// The directory of the trial.
-    root: PathBuf,
+    pub isolation: Isolation,
+    pub files: Arc<Files>,
+    pub broker_ports: BrokerPorts,
     tls: Tls,
     relays: Mutex<Vec<Relay>>,
-    clock: Clock,
+    pub clock: Clock,
 }
 
 impl Networks {
-    pub fn new(test: &Test, root: &Path, clock: &Clock) -> Networks {
-        Networks {
+    /// Returns `None` with `--no-isolation`. `root` is the directory of the trial.
+    pub fn new(
+        context: &Context<'_>,
+        root: &Path,
+        broker_ports: BrokerPorts,
+    ) -> Result<Option<Networks>, Fatal> {
+        let Context { test, workspace, .. } = *context;
+        let Some(isolation) = test.isolation.clone() else { return Ok(None) };
+        Ok(Some(Networks {
             routes: Routes::new(test),
             state: Mutex::default(),
-            root: root.into(),
+            files: workspace.files(test, &isolation, root.join("layers"))?,
+            isolation,
+            broker_ports,
             tls: test.tls.clone(),
             relays: Mutex::default(),
-            clock: clock.clone(),
+            clock: Clock::current(),
+        }))
+    }
+
+    pub fn add_written_file(&self, path: &Path) {
+        let written = &mut lock(&self.state).written;
+        if written.len() < MAX_WRITTEN_FILES && !is_internal_file(path) {
+            written.insert(path.into());
+        }
+    }
+
+    pub fn add_refused_write(&self, path: &Path) {
+        let Some(write) = refused_write(path) else { return };
+        let mut directories = self.isolation.working_directories.iter();
+        let mut state = lock(&self.state);
+        state.needs_copy |= !self.isolation.has_namespaces()
+            && directories.any(|directory| path.starts_with(directory));
+        let is_known = state.refused_writes.iter().any(|known| known.writable == write.writable);
+        if !is_known && state.refused_writes.len() < MAX_REFUSED_WRITES {
+            state.refused_writes.insert(write);
         }
     }
 
@@ -154,11 +199,6 @@ impl Networks {
         })
     }
 
-    pub fn has_socket(&self, path: &Path) -> bool {
-        path.starts_with(&self.root)
-            || self.find(|_, network| network.owns_socket(path).then_some(())).is_some()
-    }
-
     /// Copies the attempts to a history. Fails if a network has not worked as it should.
     pub fn record(&self, history: &mut History) -> Result<(), Fatal> {
         let mut state = lock(&self.state);
@@ -172,6 +212,9 @@ impl Networks {
             }
             attempt.recorded().add_to(&mut history.observed.connections);
         }
+        history.observed.refused_writes.clone_from(&state.refused_writes);
+        let direct = state.direct_servers.iter().map(|name| (name.clone(), DirectServer::Waived));
+        history.observed.direct_servers = direct.collect_tree();
         state.failure.take().map_or(Ok(()), |error| Err(Fatal::Network(error)))
     }
 }

@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use seedlog_clock::Clock;
 use seedlog_isolation::{Destination, Network, Progress, Route, Router};
 use seedlog_sim_live::server::RegistryServer;
 use seedlog_stores::MYSQL;
 
 use super::networks::Networks;
+use crate::dependency::Entrance;
 use crate::history::{ConnectionOutcome, HostPort, Name, TrialServer};
 use crate::instance::Instance;
 use crate::network::{
-    ConnectionAttempt, FirstPacket, Listeners, Opening, ServerKind, is_log_socket,
+    ConnectionAttempt, FirstPacket, Listeners, Opening, ServerKind, is_log_socket, is_update_check,
 };
-use crate::process::lock;
+use crate::process::{Client, ProcessError, Rotation, Server, lock, may_be_command};
 use crate::source::Connector;
 use crate::trial::error::Fatal;
 
@@ -32,10 +32,12 @@ const MYSQL_SILENCE: Duration = Duration::from_millis(300);
 #[derive(Clone)]
 pub struct TrialRouter {
     pub networks: Arc<Networks>,
+    pub client: Client,
     pub instance: Option<Instance>,
+    pub rotation: Arc<Mutex<Rotation>>,
     pub brokers: Vec<SocketAddr>,
     pub registry: RegistryServer,
-    pub proxies: BTreeMap<Name, SocketAddr>,
+    pub proxies: BTreeMap<Name, Entrance>,
 }
 
 pub fn brokers(bootstrap: &str) -> Vec<SocketAddr> {
@@ -46,12 +48,11 @@ fn address_of(destination: &Destination) -> HostPort {
     HostPort::new(&destination.host(), destination.port())
 }
 
-fn connect(address: &SocketAddr) -> Option<TcpStream> {
-    TcpStream::connect_timeout(address, CONNECT_TIMEOUT).ok()
-}
-
-fn forward(stream: Option<TcpStream>) -> Route {
-    stream.map_or(Route::Refuse, Route::Forward)
+/// Whether a client is still in `connect`. A server can then take its connection without a relay.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Connecting,
+    Inspected,
 }
 
 fn is_mysql(attempt: &ConnectionAttempt) -> bool {
@@ -59,16 +60,20 @@ fn is_mysql(attempt: &ConnectionAttempt) -> bool {
 }
 
 impl TrialRouter {
-    pub fn into_network(self, clock: &Clock) -> Result<Arc<Network>, Fatal> {
-        let TrialRouter { brokers, registry, proxies, .. } = &self;
-        let addresses = brokers.iter().chain(proxies.values());
-        let mut state = lock(&self.networks.state);
-        state.server_ports.extend(addresses.map(SocketAddr::port));
+    pub fn into_network(self) -> Result<Arc<Network>, Fatal> {
+        let TrialRouter { networks, brokers, registry, proxies, .. } = self.clone();
+        let mut state = lock(&networks.state);
+        state.server_ports.extend(brokers.iter().map(SocketAddr::port));
         state.server_ports.insert(registry.address().port());
+        for Entrance { address, acceptor } in proxies.into_values() {
+            state.server_ports.insert(address.port());
+            state.acceptors.insert(address.port(), acceptor);
+        }
         state.count = state.count.wrapping_add(1);
         let number = state.count;
         drop(state);
-        Ok(Arc::new(Network::new(number, Arc::new(self), clock)?))
+        let network = Network::new(number, networks.files.clone(), Arc::new(self), &networks.clock);
+        Ok(Arc::new(network.map_err(ProcessError::from)?))
     }
 
     pub fn connector(&self) -> Connector {
@@ -84,6 +89,9 @@ impl TrialRouter {
 
     fn own(&self, mut attempt: ConnectionAttempt) -> ConnectionAttempt {
         attempt.process = self.process().map(Into::into);
+        if attempt.is_obstacle() && self.client.prepares() && is_update_check(&attempt.to) {
+            attempt.outcome = ConnectionOutcome::Exempt("a check for updates");
+        }
         attempt
     }
 
@@ -91,23 +99,46 @@ impl TrialRouter {
         self.own(attempt).add_to(&mut lock(&self.networks.state).attempts);
     }
 
-    fn connect(&self, server: &TrialServer, to: &HostPort, opening: &Opening) -> Option<TcpStream> {
+    /// Connects to a server of this process, if that is up.
+    fn connect_to_port(&self, port: u16, stage: Stage) -> Option<Route> {
+        let Networks { broker_ports, state, .. } = &*self.networks;
+        if stage == Stage::Connecting {
+            if broker_ports.contains(port) {
+                return Some(Route::Accept(Box::new(broker_ports.acceptor(port)?)));
+            } else if let Some(accept) = lock(state).acceptors.get(&port).cloned() {
+                return Some(Route::Accept(Box::new(move |stream| accept(stream))));
+            }
+        }
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+        TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).ok().map(Route::Forward)
+    }
+
+    fn connect(
+        &self,
+        server: &TrialServer,
+        to: &HostPort,
+        opening: &Opening,
+        stage: Stage,
+    ) -> Option<Route> {
         let mut address = match server {
             TrialServer::Kafka => {
                 self.networks.add_broker_name(to);
                 // The first broker that is up responds, as behind a load balancer.
-                return self.brokers.iter().find_map(connect);
+                let mut brokers = self.brokers.iter();
+                return brokers.find_map(|broker| self.connect_to_port(broker.port(), stage));
             }
             TrialServer::Registry => {
                 self.registry.add_host(&to.host);
                 self.registry.address()
             }
-            TrialServer::Dependency(name) => *self.proxies.get(name)?,
+            TrialServer::Dependency(name) => self.proxies.get(name)?.address,
             // The instance calls itself before it listens.
             TrialServer::Process(name) if to.is_local() && self.process() == Some(name) => {
                 return None;
             }
-            TrialServer::Process(name) => return self.networks.connect_to_process(name, to.port),
+            TrialServer::Process(name) => {
+                return self.networks.connect_to_process(name, to.port).map(Route::Forward);
+            }
             _ => return None,
         };
         let uses_tls = matches!(opening, Opening::Sent(packet) if packet.kind == ServerKind::Tls);
@@ -115,31 +146,54 @@ impl TrialRouter {
             address =
                 self.networks.with_tls(to, address).map_err(|error| self.failed(error)).ok()?;
         }
-        connect(&address)
+        self.connect_to_port(address.port(), stage)
     }
 
-    fn follow(&self, attempt: ConnectionAttempt, opening: &Opening) -> Route {
-        let mut stream = None;
+    fn follow(&self, attempt: ConnectionAttempt, opening: &Opening, stage: Stage) -> Route {
+        let mut route = None;
         if let ConnectionOutcome::Forwarded(server) = &attempt.outcome {
-            stream = self.connect(server, &attempt.to, opening);
+            route = self.connect(server, &attempt.to, opening, stage);
         }
         self.record(attempt);
-        forward(stream)
+        route.unwrap_or(Route::Refuse)
+    }
+
+    /// Returns the instances to try if a script connects to its `{http-port}`.
+    fn balanced_servers(&self, to: &HostPort) -> Option<Vec<Server>> {
+        let may_be_balanced = to.is_local() && self.client != Client::Application;
+        may_be_balanced.then(|| lock(&self.rotation).next(to.port))?
+    }
+
+    fn note_direct_use(&self, name: &str) {
+        if self.client == Client::Application {
+            lock(&self.networks.state).direct_servers.insert(name.into());
+        }
     }
 }
 
 impl Router for TrialRouter {
     fn route(&self, destination: &Destination) -> Route {
-        let Networks { routes, state, .. } = &*self.networks;
+        let Networks { routes, state, broker_ports, isolation, .. } = &*self.networks;
         let to = address_of(destination);
-        if to.is_local() && lock(state).server_ports.contains(&to.port) {
-            return forward(connect(&(Ipv4Addr::LOCALHOST, to.port).into()));
+        let has_port =
+            broker_ports.contains(to.port) || lock(state).server_ports.contains(&to.port);
+        if to.is_local() && has_port {
+            return self.connect_to_port(to.port, Stage::Connecting).unwrap_or(Route::Refuse);
+        } else if let Some(servers) = self.balanced_servers(&to) {
+            let stream = servers.iter().find_map(|Server { instance, address }| {
+                self.networks.connect_to_instance(instance, address.port())
+            });
+            return stream.map_or(Route::Refuse, Route::Forward);
         } else if let Some(instance) = self.networks.instance_at(&to) {
-            return forward(self.networks.connect_to_instance(&instance, to.port));
+            let stream = self.networks.connect_to_instance(&instance, to.port);
+            return stream.map_or(Route::Refuse, Route::Forward);
+        } else if let Some(server) = isolation.direct.server_at(&to, self.instance.is_some()) {
+            self.note_direct_use(&server.name);
+            return server.connect();
         }
         let opening = lock(state).openings.get(&to).cloned().unwrap_or(Opening::Connecting);
         if let Some(attempt) = routes.decide(&to, &opening, &self.networks.listeners()) {
-            return self.follow(attempt, &opening);
+            return self.follow(attempt, &opening, Stage::Connecting);
         }
         let if_silent = routes.decide(&to, &Opening::Silent, &Listeners::new());
         let timeout = match if_silent {
@@ -175,15 +229,40 @@ impl Router for TrialRouter {
                 state.openings.insert(to, opening.clone());
             }
         }
-        self.follow(attempt, &opening)
+        self.follow(attempt, &opening, Stage::Inspected)
     }
 
     fn allows_socket(&self, path: &Path) -> bool {
-        let is_allowed = is_log_socket(path) || self.networks.has_socket(path);
-        if !is_allowed && let Some(attempt) = self.networks.routes.refuse_socket(path) {
+        if is_log_socket(path) {
+            return true;
+        } else if let Some(socket) = self.networks.isolation.direct.socket_at(path) {
+            self.note_direct_use(&socket.name);
+            return true;
+        } else if let Some(attempt) = self.networks.routes.refuse_socket(path, path.exists()) {
             self.record(attempt);
         }
-        is_allowed
+        false
+    }
+
+    fn bound_socket(&self, path: &Path) {
+        // A command may try a socket of the trial before its server has started.
+        if let Some(earlier) = self.networks.routes.refuse_socket(path, true) {
+            lock(&self.networks.state).attempts.retain(|attempt| attempt.to != earlier.to);
+        }
+    }
+
+    fn writes_file(&self, path: &Path) {
+        if self.client == Client::Application {
+            self.networks.add_written_file(path);
+        }
+    }
+
+    fn refused_change(&self, path: &Path) {
+        self.networks.add_refused_write(path);
+    }
+
+    fn allows_signal(&self, process: u32) -> bool {
+        may_be_command(process)
     }
 
     fn dropped_datagram(&self, destination: &Destination) {

@@ -1,14 +1,14 @@
 //! Runs the commands of `--reset` and `--setup`, while no instance runs.
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant as RealInstant};
 
-use seedlog_clock::Clock;
 use seedlog_stores::TrialStore;
 
 use super::{Caller, Context, Driver, POLL_INTERVAL, with_tls_restart};
 use crate::cluster::ClusterError;
 use crate::history::describe_duration;
-use crate::process::{Client, Group, Script, SocketThread, describe};
+use crate::process::{Client, Group, ProcessError, Script, SocketThread, describe};
 use crate::spec::{Fixtures, SetupJob, StoredTopic};
 use crate::trial::error::{Fatal, Stop};
 use crate::trial::machine::{Purpose, Setup, Trial};
@@ -65,6 +65,15 @@ impl<'a> Driver<'a> {
         Ok(())
     }
 
+    /// Describes what the commands have tried in vain.
+    fn refusals(&mut self) -> Result<Vec<String>, Fatal> {
+        self.instances.record_attempts(self.trial.history_mut())?;
+        if self.lacks_copy() {
+            return Ok(Vec::new());
+        }
+        Ok(self.trial.history().refusals().map(|reason| reason.to_string()).collect())
+    }
+
     /// Returns whether the command has just succeeded.
     pub(super) fn poll_preparation(&mut self) -> Result<bool, Fatal> {
         let Some(Preparation { client, group, started, .. }) = &mut self.preparation else {
@@ -76,7 +85,11 @@ impl<'a> Driver<'a> {
             Some(status) if status.success() => {
                 self.preparation = None;
                 self.proxies.check()?;
-                self.poll_refusals()?;
+                if client == Client::Setup {
+                    for refusal in self.refusals()? {
+                        self.context.shared.warn(refusal);
+                    }
+                }
                 return Ok(true);
             }
             Some(status) => describe(status) + &group.log.cause_suffix(),
@@ -87,19 +100,12 @@ impl<'a> Driver<'a> {
                 group.log.error_suffix()
             ),
         };
-        self.poll_refusals()?;
         let mut reasons = vec![reason];
-        reasons.extend(self.commands.gate.refusals().iter().map(ToString::to_string));
-        self.instances.record_connections(self.trial.history_mut())?;
-        let refused = self.trial.history().connections.iter().find(|attempt| attempt.is_obstacle());
-        reasons.extend(
-            refused.map(|attempt| format!("--isolate refused {attempt}; {}", attempt.next_step)),
-        );
+        reasons.extend(self.refusals()?.into_iter().next());
         Err(Fatal::Preparation { client, reason: reasons.join("; ") })
     }
 
     fn serve_briefly(&mut self) -> Result<(), Fatal> {
-        self.poll_refusals()?;
         match self.serve(self.cluster.now() + POLL_INTERVAL) {
             Err(Stop::Fatal(fatal)) => Err(fatal),
             _ if (self.context.workspace.is_interrupted)() => Err(failure("was interrupted")),
@@ -148,7 +154,11 @@ impl<'a> Driver<'a> {
             self.start_preparation(Client::Setup, command)?;
             self.await_preparation("the setup command", progress)?;
         }
+        let saved = &self.parameters.directory.with_file_name("changes");
+        let files = self.instances.router.as_ref().map(|router| router.networks.files.save(saved));
         let fixtures = Fixtures {
+            files: files.transpose().map_err(ProcessError::SetupFiles)?.unwrap_or_default(),
+            working_copy: self.parameters.working_copy.clone(),
             topics: self.stored_topics()?,
             registry: self.registry.contents(),
             directory: Some(self.parameters.directory.clone()),
@@ -166,17 +176,18 @@ pub fn run_setup(context: &Context<'_>, progress: &dyn Fn(&str)) -> Result<Setup
             let sockets = sockets.map_err(|source| ClusterError::Runtime { source })?;
             let _runtime = sockets.enter();
             let root = context.workspace.directory.join("setup");
-            let _ = std::fs::remove_dir_all(&root);
+            let _ = seedlog_image::remove(&root);
             let caller = Caller { is_aborted: &|_| false, next_job: &|_| None, hint: &|_| {} };
             let trial = Trial::new(
                 Setup { test, inputs, number: 0, clock, acts_at_rest: false },
                 Purpose::Discovery,
             );
-            let mut driver = Driver::new(context, &caller, Clock::real(), trial, &root, None)?;
+            let mut driver = Driver::new(context, &caller, trial, &root, None)?;
             let result = driver.run_setup(progress);
-            if !matches!(result, Err(Fatal::Refusal(_))) || !driver.declare_checked_servers() {
+            if !driver.lacks_copy() {
                 return result;
             }
+            context.shared.needs_copy.store(true, Ordering::Relaxed);
         }
     })
 }

@@ -56,7 +56,7 @@ use super::record::{End, Finished, Job};
 use crate::baseline::Baseline;
 use crate::history::{Evaluations, History};
 use crate::instance::Instance;
-use crate::source::Server;
+use crate::process::Server;
 
 const BOOT_TIMEOUT: Duration = Duration::from_secs(30);
 /// A run without faults counts as a load after so many inputs.
@@ -330,7 +330,7 @@ impl<'a> Trial<'a> {
 
     fn check_sink(&mut self) -> Result<(), Fatal> {
         let app = &mut self.app;
-        if app.baseline.is_some() || !app.test.is_shared() || !app.has_sink() {
+        if app.baseline.is_some() || !app.test.may_use_earlier_data() || !app.has_sink() {
             return self.run();
         }
         app.actions.push(Action::ReadSink((0..app.inputs.count()).collect()));

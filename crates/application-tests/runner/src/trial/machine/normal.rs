@@ -135,9 +135,7 @@ fn has_waited(app: &mut App<'_>, time: Duration) -> bool {
 pub fn is_blocked(app: &mut App<'_>) -> bool {
     let App { history, clock, supervisor, .. } = app;
     let errors = history.logged_errors;
-    if history.has_refused_connection()
-        && (supervisor.failures > 0 || clock.idle() >= ERROR_TIMEOUT)
-    {
+    if history.has_refusal() && (supervisor.failures > 0 || clock.idle() >= ERROR_TIMEOUT) {
         return true;
     } else if history.inputs().is_empty() {
         supervisor.early_rejections = errors.rejected_inputs;

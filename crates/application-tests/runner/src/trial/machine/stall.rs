@@ -57,12 +57,6 @@ impl Evidence {
             Some(protocol.id.with(protocol.text))
         })
     }
-
-    /// Returns a clause with the addresses that the application uses besides the cluster's.
-    fn other_peers(&self) -> String {
-        let peers = &self.observations.peers;
-        if peers.is_empty() { String::new() } else { format!("; it connected to {}", list(peers)) }
-    }
 }
 
 impl App<'_> {
@@ -166,7 +160,7 @@ impl App<'_> {
             ReasonId::UncommittedInputs
                 .with(format!("{process} is a member of a group, and has not committed an offset"))
         } else if (done == 0 || awaits_topics(test, history)) && !test.has_sink() {
-            self.explain_no_output(evidence)
+            self.explain_no_output()
         } else if done == history.inputs().len() || (done == 0 && !history.checks.is_empty()) {
             ReasonId::UncommittedInputs.with("the application had not committed all inputs")
         } else if history.offsets.is_empty() {
@@ -196,19 +190,17 @@ impl App<'_> {
     }
 
     fn explain_no_connection(&self, evidence: &Evidence) -> UndecidedReason {
-        let peers = evidence.other_peers();
         match &evidence.protocol_error {
             Some(error) => {
                 ReasonId::NeverConnected.with(format!("the application never connected; {error}"))
             }
-            None if self.supervisor.is_busy && peers.is_empty() => ReasonId::SlowStart
+            None if self.supervisor.is_busy => ReasonId::SlowStart
                 .with("the application was still using the CPU, and had not connected yet"),
-            None => ReasonId::NeverConnected
-                .with(format!("the application never connected to Kafka{peers}")),
+            None => ReasonId::NeverConnected.with("the application never connected to Kafka"),
         }
     }
 
-    fn explain_no_output(&self, evidence: &Evidence) -> UndecidedReason {
+    fn explain_no_output(&self) -> UndecidedReason {
         let App { test, history, .. } = self;
         let written = history
             .logs
@@ -226,10 +218,7 @@ impl App<'_> {
         if !outputs.is_empty() {
             ReasonId::NoToken.with(format!("no record in {named} contains the token of an input"))
         } else if others.is_empty() {
-            ReasonId::NoOutput.with(format!(
-                "the application produced nothing in {named}{}",
-                evidence.other_peers()
-            ))
+            ReasonId::NoOutput.with(format!("the application produced nothing in {named}"))
         } else {
             ReasonId::NoOutput.with(format!(
                 "the application produced nothing in {named}; it wrote to {}",

@@ -14,8 +14,8 @@ use super::clock::{Clock, WaitStart};
 use super::io::{Action, Port, Probe};
 use crate::history::{EventKind, ServerRole};
 use crate::instance::Instance;
+use crate::process::Server;
 use crate::process::describe;
-use crate::source::Server;
 use crate::spec::Transport;
 
 /// The time between SIGTERM and SIGKILL, unless a fault has its own.

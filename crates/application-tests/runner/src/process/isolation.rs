@@ -1,0 +1,65 @@
+//! The files as isolated commands see them, and the changes that were refused.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use seedlog_isolation::{FileRules, Files};
+use seedlog_scheduler::controller;
+
+use super::{ProcessError, Workspace};
+use crate::history::RefusedWrite;
+use crate::spec::{Isolation, Test};
+
+/// The directory of a workspace that has links to what commands have created outside it.
+pub(super) const CREATED: &str = "created";
+/// Every JVM writes its counters to a file of its own, every `npm start` writes a log, and Python
+/// caches its bytecode. All work without these files, as libuuid does without its state.
+const INTERNAL_PARTS: [&str; 5] = [
+    "/.npm/_logs/",
+    "/.npm/_update-notifier-last-checked/",
+    "/hsperfdata_",
+    "/__pycache__/",
+    "/var/lib/libuuid/",
+];
+
+/// Returns whether a file belongs to the system or to a runtime.
+pub fn is_internal_file(file: &Path) -> bool {
+    let text = format!("{}/", file.display());
+    let is_virtual = ["/proc", "/sys", "/dev"].iter().any(|root| file.starts_with(root));
+    (is_virtual && !file.starts_with("/dev/shm"))
+        || !file.is_absolute()
+        || file.ends_with(".npm")
+        || INTERNAL_PARTS.iter().any(|part| text.contains(part))
+}
+
+/// Describes a change that was refused, unless its program is known to do without it.
+pub fn refused_write(path: &Path) -> Option<RefusedWrite> {
+    let existing = path.ancestors().find(|ancestor| ancestor.exists())?;
+    // A database also creates a journal beside its file.
+    let writable = existing.parent().filter(|_| existing.is_file()).unwrap_or(existing);
+    let text = |path: &Path| path.to_string_lossy().replace(char::is_control, "?");
+    (!is_internal_file(path)).then(|| RefusedWrite { path: text(path), writable: text(writable) })
+}
+
+impl Workspace {
+    /// Returns the files of some commands, as the setup has left them. `layers` gets their changes.
+    pub fn files(
+        &self,
+        test: &Test,
+        isolation: &Isolation,
+        layers: PathBuf,
+    ) -> Result<Arc<Files>, ProcessError> {
+        let private = controller().and_then(|scheduler| scheduler.fixed_path());
+        let rules = FileRules {
+            layers,
+            own: private.map(PathBuf::from).into_iter().chain([self.directory.clone()]).collect(),
+            writable: isolation.writable.clone(),
+            sockets: isolation.direct.sockets.iter().map(|socket| socket.path.clone()).collect(),
+            working_directories: isolation.working_directories.clone(),
+            created: self.directory.join(CREATED),
+        };
+        let files = Files::new(isolation.method, rules)?;
+        files.restore(&test.fixtures.files).map_err(ProcessError::SetupFiles)?;
+        Ok(Arc::new(files))
+    }
+}

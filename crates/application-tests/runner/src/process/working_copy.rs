@@ -1,0 +1,111 @@
+//! A copy of the working directories, for the commands of a trial that has no overlay.
+//!
+//! Each trial makes one, so large parts such as `node_modules` are only linked. Changes to those
+//! are refused.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use seedlog_isolation::below;
+
+use super::overlay::link_parents;
+
+/// A larger entry of a working directory is linked.
+const MAX_ENTRY: Size = Size { files: 500, bytes: 16 << 20 };
+const MAX_TOTAL: Size = Size { files: 5_000, bytes: 64 << 20 };
+
+#[derive(Clone, Copy)]
+struct Size {
+    files: u32,
+    bytes: u64,
+}
+
+impl Size {
+    /// Returns what remains after a file or a tree, if that fits.
+    fn without(self, path: &Path) -> Option<Size> {
+        let file = path.symlink_metadata().ok()?;
+        let files = self.files.checked_sub(1)?;
+        if !file.is_dir() {
+            return Some(Size { files, bytes: self.bytes.checked_sub(file.len())? });
+        }
+        let mut entries = path.read_dir().ok()?;
+        entries.try_fold(Size { files, ..self }, |rest, entry| rest.without(&entry.ok()?.path()))
+    }
+}
+
+fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
+    let file = from.symlink_metadata()?;
+    if file.is_dir() {
+        fs::create_dir(to)?;
+        for entry in from.read_dir()? {
+            let name = entry?.file_name();
+            copy_tree(&from.join(&name), &to.join(&name))?;
+        }
+        Ok(())
+    } else if file.is_symlink() {
+        symlink(fs::read_link(from)?, to)
+    } else if file.is_file() && fs::copy(from, to).is_ok() {
+        // Build tools and caches compare the times of files.
+        File::open(to)?.set_modified(file.modified()?)
+    } else {
+        symlink(from, to)
+    }
+}
+
+fn copy_entries(from: &Path, to: &Path) -> io::Result<()> {
+    let mut entries = from.read_dir()?.collect::<io::Result<Vec<_>>>()?;
+    entries.sort_by_key(fs::DirEntry::file_name);
+    let mut total = MAX_TOTAL;
+    for entry in entries {
+        let original = entry.path();
+        let copy = to.join(entry.file_name());
+        // It leads to another working directory.
+        if copy.is_dir() {
+            copy_entries(&original, &copy)?;
+        } else if !copy.starts_with(&original)
+            && let Some(rest) = MAX_ENTRY.without(&original).and_then(|_| total.without(&original))
+        {
+            total = rest;
+            copy_tree(&original, &copy)?;
+        } else {
+            symlink(original, copy)?;
+        }
+    }
+    Ok(())
+}
+
+/// Copies some directories from one directory that stands for `/` to another.
+pub fn create(directories: &[PathBuf], from: &Path, to: &Path) -> io::Result<()> {
+    // All directories come before the first link, so that nothing is created through one.
+    directories.iter().try_for_each(|directory| fs::create_dir_all(below(to, directory)))?;
+    let is_inside =
+        |inner: &Path| directories.iter().any(|outer| inner != outer && inner.starts_with(outer));
+    for directory in directories.iter().filter(|directory| !is_inside(directory)) {
+        copy_entries(&below(from, directory), &below(to, directory))?;
+    }
+    directories.iter().try_for_each(|directory| link_parents(directory, &below(to, directory)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::process::Workspace;
+
+    #[test]
+    fn small_entries_are_copied_and_large_ones_are_linked() {
+        let workspace = Workspace::new(|| false).unwrap();
+        let project = workspace.directory.join("project");
+        fs::create_dir_all(project.join("app/data")).unwrap();
+        fs::write(project.join("app/data/state"), "old").unwrap();
+        fs::write(project.join("beside"), "").unwrap();
+        File::create(project.join("app/app.jar")).unwrap().set_len(MAX_ENTRY.bytes + 1).unwrap();
+        let root = workspace.directory.join("copy");
+        create(&[project.join("app")], Path::new("/"), &root).unwrap();
+        let copy = below(&root, &project.join("app"));
+        fs::write(copy.join("data/state"), "new").unwrap();
+        assert_eq!(fs::read_to_string(project.join("app/data/state")).unwrap(), "old");
+        assert!(copy.join("app.jar").is_symlink() && copy.join("../beside").exists());
+    }
+}
