@@ -347,6 +347,31 @@ fn only_a_writable_path_keeps_its_changes() {
 }
 
 #[test]
+fn an_overlay_renames_a_directory_and_a_file_from_another_mount() {
+    if let Ok(user) = env::var(ARGUMENT) {
+        let path = |name| Path::new(&user).join(name);
+        let mut open = fs::File::options().append(true).open(path("data/inner/file")).unwrap();
+        fs::rename(path("data"), path("full")).unwrap_err();
+        fs::rename(path("data"), path("old")).unwrap();
+        open.write_all(b" and more").unwrap();
+        assert_eq!(fs::read_to_string(path("old/inner/file")).unwrap(), "original and more");
+        fs::write("draft", "new").unwrap();
+        fs::rename("draft", path("full/file")).unwrap();
+        assert_eq!(fs::read_to_string(path("full/file")).unwrap(), "new");
+        return assert!(!path("data").exists() && !Path::new("draft").exists());
+    }
+    for method in methods().into_iter().filter(|method| *method != Method::Interception) {
+        let user = directory("user");
+        for name in ["data/inner", "full"] {
+            fs::create_dir_all(user.join(name)).unwrap();
+            fs::write(user.join(name).join("file"), "original").unwrap();
+        }
+        assert_eq!(run_with(method, user.to_str().unwrap(), &[]), [""; 0]);
+        assert_eq!(fs::read_to_string(user.join("data/inner/file")).unwrap(), "original");
+    }
+}
+
+#[test]
 fn a_process_outside_gets_no_signal() {
     if let Ok(id) = env::var(ARGUMENT) {
         let output = Command::new("sh").args(["-c", &format!("kill -9 {id}")]).output().unwrap();

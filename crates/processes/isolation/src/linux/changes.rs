@@ -15,7 +15,7 @@ use self::Place::{At, Descriptor, Plain};
 use super::call::{Call, Response, number_of};
 use super::context::Context;
 use super::paths::{Last, Resolver};
-use super::sys;
+use super::{moves, sys};
 
 /// The flags with which opening a file can change it.
 pub const WRITING: i32 = libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT | libc::O_TRUNC;
@@ -203,5 +203,26 @@ pub fn decide(context: &Context, call: &Call) -> Option<io::Result<Response>> {
         Ok(decide_on(context, &path_at(context, call, *place, last)?, *change))
     });
     let refusal = responses.find(|response| !matches!(response, Ok(Response::Continue)));
-    Some(refusal.unwrap_or(Ok(Response::Continue)))
+    Some(refusal.unwrap_or_else(|| match *known.changes {
+        [(from, Remove), (to, Replace)] => rename(context, call, from, to),
+        _ => Ok(Response::Continue),
+    }))
+}
+
+/// Completes a rename that is allowed.
+fn rename(context: &Context, call: &Call, from: Place, to: Place) -> io::Result<Response> {
+    let from = path_at(context, call, from, Last::Keep)?;
+    let to = path_at(context, call, to, Last::Keep)?;
+    let flags = if call.number() == libc::SYS_renameat2 { call.int(4).cast_unsigned() } else { 0 };
+    if flags & !libc::RENAME_NOREPLACE != 0 || !moves::needs_help(&context.files, &from, &to) {
+        return Ok(Response::Continue);
+    } else if flags != 0 && context.files.exists(&to) {
+        return Ok(Response::Fail(libc::EEXIST));
+    }
+    let result = moves::rename(&context.files, &from, &to);
+    // The overlay cannot take the files of other users.
+    if result.as_ref().is_err_and(|error| error.raw_os_error() == Some(libc::EOVERFLOW)) {
+        context.router.refused_change(&from);
+    }
+    Ok(Response::of(result))
 }

@@ -28,7 +28,7 @@ pub struct Context {
     pub listeners: Listeners,
     /// It exists exactly if the network has no namespace.
     pub loopback: Option<Loopback>,
-    /// The address to which each socket was asked to connect, by a name such as `socket:[8712]`.
+    /// The address to which each socket has tried to connect, by a name such as `socket:[8712]`.
     pub peers: Mutex<BTreeMap<PathBuf, SocketAddr>>,
     /// The abstract names of the Unix sockets that its processes have bound.
     pub abstract_names: Mutex<BTreeSet<PathBuf>>,

@@ -119,6 +119,14 @@ impl Files {
         self.overlay().map_or(Ok(()), |overlay| saved::restore(overlay, saved))
     }
 
+    /// Returns the directory of the overlay or the other mount of the test that has a path.
+    pub(super) fn mount_of(&self, path: &Path) -> Option<&PathBuf> {
+        let overlay = self.overlay()?;
+        let targets = overlay.layers.iter().map(|layer| &layer.target).chain(&overlay.empty);
+        let mounts = targets.chain(&self.rules.own).chain(&self.rules.writable);
+        mounts.filter(|mount| path.starts_with(mount)).max()
+    }
+
     pub(super) fn exists(&self, path: &Path) -> bool {
         below(self.root(), path).symlink_metadata().is_ok()
     }

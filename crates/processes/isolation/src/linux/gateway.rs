@@ -35,12 +35,12 @@ fn canonical(address: &SockAddr) -> Option<SocketAddr> {
     address.as_socket().map(|address| SocketAddr::new(address.ip().to_canonical(), address.port()))
 }
 
-/// Returns an IPv4 address in the form that a socket needs which has asked for `original`.
+/// Returns an IPv4 address in the form that a socket needs which has requested `original`.
 pub fn in_family_of(original: SocketAddr, host: Ipv4Addr, port: u16) -> SocketAddr {
     if original.is_ipv4() { (host, port).into() } else { (host.to_ipv6_mapped(), port).into() }
 }
 
-/// Connects a socket to another address than the one that its process has asked for.
+/// Connects a socket to another address than the one that its process has requested.
 pub fn redirect(socket: &Socket, address: SocketAddr) -> Response {
     if address.is_ipv6() && address.ip().to_canonical().is_ipv4() {
         // This fails for a bound socket, and `connect` then reports the problem.

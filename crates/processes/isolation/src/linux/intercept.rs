@@ -129,7 +129,7 @@ fn send(context: &Context, call: &Call) -> io::Result<Response> {
     Ok(Response::Continue)
 }
 
-/// Returns the address that a socket has asked for, if it has got another.
+/// Returns the address that a socket has requested, if it has got another.
 fn return_address(context: &Context, call: &Call) -> io::Result<Response> {
     let name = call.target(0)?;
     let address = match &context.loopback {

@@ -13,7 +13,7 @@ const TCP_LISTEN: &str = "0A";
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Listener {
-    /// The address that its process has asked for, and sees.
+    /// The address that its process has requested, and sees.
     pub requested: SocketAddr,
     pub actual: SocketAddr,
 }

@@ -27,7 +27,7 @@ const TYPE_MASK: i32 = 0xf;
 pub struct Known {
     pub is_datagram: bool,
     pub copy: Option<Arc<Socket>>,
-    /// The address that it was asked to bind, with the actual port in the place of 0.
+    /// The address that it has tried to bind, with the actual port in the place of 0.
     pub requested: Option<SocketAddr>,
     /// The address to which it has last sent a DNS query.
     pub name_server: Option<SocketAddr>,

@@ -36,6 +36,7 @@ mod listeners;
 mod loopback;
 mod message;
 mod mounts;
+mod moves;
 mod names;
 mod namespaces;
 mod network;

@@ -21,7 +21,7 @@ fn remove(path: &Path) -> io::Result<()> {
 }
 
 /// Copies a file with its time, a link, or a directory without its entries.
-fn copy(from: &Path, to: &Path) -> io::Result<()> {
+pub fn copy(from: &Path, to: &Path) -> io::Result<()> {
     let original = from.symlink_metadata()?;
     if original.is_dir() && to.symlink_metadata().is_ok_and(|file| file.is_dir()) {
         return Ok(());
