@@ -272,7 +272,9 @@ fn a_refused_write_is_no_violation_and_can_be_allowed() {
     fs::create_dir(&outside).unwrap();
     let appends = format!("appends={outside}/ledger");
     let (code, output) = project.test(&[], &[&appends]);
-    let has_advice = output.contains("refused-write") && output.contains("--writable");
+    let has_advice = output.contains("refused-write")
+        && output.contains("--writable")
+        && output.contains("--ignore-file");
     assert!(code == Some(3) && has_advice, "{output}");
     assert!(!Path::new(&outside).join("ledger").exists());
     let (code, output) = project.test(&["--writable", &outside, "--ignore-file", "*"], &[&appends]);

@@ -233,7 +233,7 @@ impl RefusedWrite {
 
 impl Display for RefusedWrite {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "a command tried to change {}, which the test refused", self.path)
+        write!(f, "a command tried to change {}, where the test cannot discard changes", self.path)
     }
 }
 

@@ -56,8 +56,10 @@ catalog! {
             "Add that server with the option in the message. If the application works without it \
              and writes nothing there that matters, pass `--host HOST=ignore`.";
         RefusedWrite: "A command tried to change one of your files, and the test refused that.",
-            "This happens [without namespaces](sim-test-isolation.md#files). Let it write in \
-             `{dir}` or `$TMPDIR`, or pass `--writable PATH` to let it change those files.";
+            "[Without namespaces](sim-test-isolation.md#with-and-without-namespaces), only small \
+             entries of the working directory can be changed. Let it write in `{dir}` or \
+             `$TMPDIR`, pass `--writable PATH` to allow the change, or pass `--ignore-file PATH` \
+             if it works without it.";
         UndeclaredServer:
             "In a recording of an older version, the test refused a connection to a real server.",
             "Run the test again.";

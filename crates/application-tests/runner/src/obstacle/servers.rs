@@ -95,12 +95,13 @@ impl Facts<'_> {
         }
         if let Some(write) = self.run.history.refused_writes.first() {
             let step = self.given.suggest(RefusedWrite::PURPOSE, "writable", &write.writable);
+            let waiver = self.given.suggest("if it works without that", "ignore-file", &write.path);
             return Some(Obstacle {
                 kind: ObstacleKind::Unknown,
                 id: ReasonId::RefusedWrite,
                 seen: write.to_string(),
                 error: None,
-                step: step.unwrap_or_else(|| Step::plain(write.advice())),
+                step: step.unwrap_or_else(|| Step::plain(write.advice())).otherwise(waiver),
             });
         }
         if let Some(failure) = &self.run.observations.login_failure {

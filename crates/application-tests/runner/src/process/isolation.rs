@@ -34,9 +34,7 @@ pub fn is_internal_file(file: &Path) -> bool {
 
 /// Describes a change that was refused, unless its program is known to do without it.
 pub fn refused_write(path: &Path) -> Option<RefusedWrite> {
-    let existing = path.ancestors().find(|ancestor| ancestor.exists())?;
-    // A database also creates a journal beside its file.
-    let writable = existing.parent().filter(|_| existing.is_file()).unwrap_or(existing);
+    let writable = path.ancestors().find(|ancestor| ancestor.exists())?;
     let text = |path: &Path| path.to_string_lossy().replace(char::is_control, "?");
     (!is_internal_file(path)).then(|| RefusedWrite { path: text(path), writable: text(writable) })
 }

@@ -3,6 +3,7 @@
 //! Each trial makes one, so large parts such as `node_modules` are only linked. Changes to those
 //! are refused.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::symlink;
@@ -61,7 +62,10 @@ fn copy_entries(from: &Path, to: &Path) -> io::Result<()> {
     for entry in entries {
         let original = entry.path();
         let copy = to.join(entry.file_name());
-        // It leads to another working directory.
+        if copy.is_symlink() {
+            continue;
+        }
+        // It leads to another working directory, or to a writable path.
         if copy.is_dir() {
             copy_entries(&original, &copy)?;
         } else if !copy.starts_with(&original)
@@ -76,13 +80,31 @@ fn copy_entries(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Copies some directories from one directory that stands for `/` to another.
-pub fn create(directories: &[PathBuf], from: &Path, to: &Path) -> io::Result<()> {
-    // All directories come before the first link, so that nothing is created through one.
-    directories.iter().try_for_each(|directory| fs::create_dir_all(below(to, directory)))?;
+/// Returns the paths that are not inside another of them.
+fn outermost(paths: &[PathBuf]) -> BTreeSet<&PathBuf> {
     let is_inside =
-        |inner: &Path| directories.iter().any(|outer| inner != outer && inner.starts_with(outer));
-    for directory in directories.iter().filter(|directory| !is_inside(directory)) {
+        |inner: &Path| paths.iter().any(|outer| inner != outer && inner.starts_with(outer));
+    paths.iter().filter(|path| !is_inside(path)).collect()
+}
+
+/// Copies some directories from one directory that stands for `/` to another. The `writable` paths
+/// lead to their originals.
+pub fn create(
+    directories: &[PathBuf],
+    writable: &[PathBuf],
+    from: &Path,
+    to: &Path,
+) -> io::Result<()> {
+    let mut directories = directories.to_vec();
+    directories.retain(|directory| !writable.iter().any(|path| directory.starts_with(path)));
+    let writable = outermost(writable);
+    // All directories come before the first link, so that nothing is created through one.
+    let parents = writable.iter().filter_map(|path| path.parent());
+    for directory in parents.chain(directories.iter().map(PathBuf::as_path)) {
+        fs::create_dir_all(below(to, directory))?;
+    }
+    writable.iter().try_for_each(|path| symlink(path, below(to, path)))?;
+    for directory in outermost(&directories) {
         copy_entries(&below(from, directory), &below(to, directory))?;
     }
     directories.iter().try_for_each(|directory| link_parents(directory, &below(to, directory)))
@@ -94,7 +116,7 @@ mod tests {
     use crate::process::Workspace;
 
     #[test]
-    fn small_entries_are_copied_and_large_ones_are_linked() {
+    fn small_entries_are_copied_and_large_or_writable_ones_are_linked() {
         let workspace = Workspace::new(|| false).unwrap();
         let project = workspace.directory.join("project");
         fs::create_dir_all(project.join("app/data")).unwrap();
@@ -102,10 +124,14 @@ mod tests {
         fs::write(project.join("beside"), "").unwrap();
         File::create(project.join("app/app.jar")).unwrap().set_len(MAX_ENTRY.bytes + 1).unwrap();
         let root = workspace.directory.join("copy");
-        create(&[project.join("app")], Path::new("/"), &root).unwrap();
+        let kept = project.join("app/data/kept");
+        fs::create_dir(&kept).unwrap();
+        create(&[project.join("app")], std::slice::from_ref(&kept), Path::new("/"), &root).unwrap();
         let copy = below(&root, &project.join("app"));
         fs::write(copy.join("data/state"), "new").unwrap();
         assert_eq!(fs::read_to_string(project.join("app/data/state")).unwrap(), "old");
+        fs::write(copy.join("data/kept/lines"), "").unwrap();
+        assert!(kept.join("lines").exists());
         assert!(copy.join("app.jar").is_symlink() && copy.join("../beside").exists());
     }
 }

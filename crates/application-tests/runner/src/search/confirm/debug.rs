@@ -22,7 +22,7 @@ const NO_CLOCK: &str = "--debug needs the simulated clock, which this trial did 
 const NO_INPUT: &str =
     "no instance got an input in the failing trial, so --debug cannot stop at one";
 const NO_AGENT: &str = "--debug supports only the JVM, Python and Node.js; to use Delve or gdb, \
-    pass --clock real and set SEEDLOG_TRACE=0, but time then passes at a breakpoint";
+    pass --clock real, but time then passes at a breakpoint";
 const NOT_REPEATED: &str =
     "the debug agent changes the timing, and the failure did not repeat with it; it may not follow";
 

@@ -154,7 +154,7 @@ fn copy_working_directories(context: &Context<'_>, root: &Path) -> Result<Option
     let Some(isolation) = test.isolation.as_ref().filter(|_| needs_copy) else { return Ok(None) };
     let original = test.fixtures.working_copy.as_deref().unwrap_or(Path::new("/"));
     let copy = root.join("work");
-    working_copy::create(&isolation.working_directories, original, &copy)
+    working_copy::create(&isolation.working_directories, &isolation.writable, original, &copy)
         .map_err(ProcessError::WorkingCopy)?;
     Ok(Some(copy))
 }

@@ -18,6 +18,7 @@ use crate::history::{ConnectionOutcome, DirectServer, History, HostPort, Refused
 use crate::instance::Instance;
 use crate::network::{ConnectionAttempt, Listeners, Opening, Routes};
 use crate::process::{is_internal_file, lock, refused_write};
+use crate::scope::{Scope, Subject};
 use crate::spec::Isolation;
 use crate::trial::error::Fatal;
 
@@ -77,6 +78,7 @@ pub struct Networks {
     pub isolation: Isolation,
     pub files: Arc<Files>,
     pub broker_ports: BrokerPorts,
+    scope: Scope,
     tls: Tls,
     relays: Mutex<Vec<Relay>>,
     pub clock: Clock,
@@ -97,6 +99,7 @@ impl Networks {
             files: workspace.files(test, &isolation, root.join("layers"))?,
             isolation,
             broker_ports,
+            scope: test.judged_scope(),
             tls: test.tls.clone(),
             relays: Mutex::default(),
             clock: Clock::current(),
@@ -117,7 +120,8 @@ impl Networks {
         state.needs_copy |= !self.isolation.has_namespaces()
             && directories.any(|directory| path.starts_with(directory));
         let is_known = state.refused_writes.iter().any(|known| known.writable == write.writable);
-        if !is_known && state.refused_writes.len() < MAX_REFUSED_WRITES {
+        let is_waived = self.scope.waives(&Subject::File(write.path.clone()));
+        if !is_known && !is_waived && state.refused_writes.len() < MAX_REFUSED_WRITES {
             state.refused_writes.insert(write);
         }
     }
