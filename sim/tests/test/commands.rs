@@ -55,8 +55,11 @@ fn no_command_reaches_an_undeclared_server() {
     let server = Server::start(&directory);
     let port = server.address.rsplit(':').next().expect("it has a port");
     let refusal = format!("localhost:{port}");
-    for (keys, code) in COMMANDS.into_iter().zip([0, 3, 3, 3, 3, 2]) {
-        expect(test(&directory, keys, &["--try"]), code, &refusal);
+    for keys in &COMMANDS[..2] {
+        expect(test(&directory, keys, &["--try"]), 0, &refusal);
+    }
+    for (keys, code) in COMMANDS[1..].iter().zip([3, 3, 3, 3, 2]) {
+        expect(test(&directory, keys, &[]), code, &refusal);
     }
     let init = ["init", "--setup", "bash connect; false", "--", "sh", "billing"];
     expect(run(&directory, &init), 2, &refusal);

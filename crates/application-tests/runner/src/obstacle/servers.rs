@@ -85,10 +85,11 @@ impl Facts<'_> {
         if let Some(attempt) = &attempt {
             let waiver = format!("{}=ignore", attempt.to);
             let waiver = self.given.suggest("if it is not an output", "hosts", &waiver);
+            let client = if attempt.process.is_some() { "the application" } else { "a script" };
             return Some(Obstacle {
                 kind: ObstacleKind::MissingServer,
                 id: ReasonId::MissingServer,
-                seen: format!("the application tried {attempt}, for which the test has no server"),
+                seen: format!("{client} tried {attempt}, for which the test has no server"),
                 error: None,
                 step: self.add_server(attempt, "to add one").otherwise(waiver),
             });

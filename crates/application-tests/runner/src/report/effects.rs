@@ -190,6 +190,8 @@ fn summary(
         rows.extend(error.map(|error| ("error", error)));
         rows.push(("fix", step.to_string()));
         rows.push(help(id.name()));
+    } else {
+        rows.extend(history.refusals().map(|reason| ("problem", reason.to_string())));
     }
     rows.into_iter().map(|(label, text)| (label, test.redact(&text))).collect()
 }
