@@ -22,6 +22,7 @@ pub struct FileRules {
 
 /// The changes that some commands have made to an overlay.
 #[derive(Debug, Default)]
+#[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has an overlay"))]
 pub struct SavedFiles {
     /// It stands for `/`, and has the new and the changed files.
     pub(crate) directory: PathBuf,
