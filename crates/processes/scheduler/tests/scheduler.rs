@@ -146,6 +146,15 @@ fn a_read_at_an_offset_gets_the_random_bytes_of_the_seed() {
 }
 
 #[test]
+fn the_random_numbers_of_the_processor_are_hidden_where_it_allows_that() {
+    let Some(_guard) = begin() else { return };
+    if std::fs::read_to_string("/proc/cpuinfo").unwrap().contains("cpuid_fault") {
+        let outputs = [0, 0, 2].map(|seed| run(seed, "./threads random_device").output);
+        assert!(outputs[0] == outputs[1] && outputs[0] != outputs[2], "{outputs:?}");
+    }
+}
+
+#[test]
 fn a_thread_that_waits_for_a_lock_gets_it_at_the_next_release() {
     let Some(_guard) = begin() else { return };
     check(0, "./threads contended_lock");

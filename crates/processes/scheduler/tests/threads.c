@@ -221,11 +221,26 @@ static void positioned_entropy(void) {
     printf("%lu\n", number);
 }
 
+/* As in libstdc++, the processor's random numbers are preferred to those of the kernel. */
+static void random_device(void) {
+    unsigned long number;
+#ifdef __x86_64__
+    unsigned eax, ebx, ecx, edx;
+    __asm__ volatile("cpuid" : "=a"(eax), "=b"(ebx), "=c"(ecx), "=d"(edx) : "a"(1));
+    if (ecx & 1 << 30) {
+        __asm__ volatile("rdrand %0" : "=r"(number));
+    } else
+#endif
+        assert(getentropy(&number, sizeof number) == 0);
+    printf("%lu\n", number);
+}
+
 #define CASE(name) if (strcmp(values[1], #name) == 0) return name(), 0
 
 int main(int count, char **values) {
     assert(count == 2);
     CASE(race);
+    CASE(random_device);
     CASE(bulk);
     CASE(signal_file);
     CASE(file_lock);

@@ -11,7 +11,7 @@ use seedlog_ptrace::procfs::{self, Memory};
 use seedlog_ptrace::sys::{Request, event_thread, is_stopped, kill, ptrace, signal_code, wait};
 use seedlog_ptrace::vdso::auxiliary_value;
 
-use super::arch::{PATCH, STUB_CALL};
+use super::arch::{PATCH, STUB_CALL, TRAP_FEATURE_QUERIES};
 use super::clock::{self, PAGE_SIZE};
 use super::process::{Inherited, Process, Status, is_native};
 use super::state::Tracer;
@@ -152,6 +152,9 @@ impl Tracer {
         let page = thread.tracee.before_program(vdso.stub + STUB_CALL, |tracee| {
             has_set_mode =
                 tracee.require(libc::SYS_prctl, &[libc::PR_SET_TSC, mode].map(from_int)).is_ok();
+            if let Some((number, arguments)) = TRAP_FEATURE_QUERIES.filter(|_| !is_mysql) {
+                _ = tracee.require(number, &arguments);
+            }
             let access = from_int(libc::PROT_READ | libc::PROT_WRITE);
             let flags = from_int(libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
             tracee.require(libc::SYS_mmap, &[0, PAGE_SIZE, access, flags, u64::MAX])

@@ -187,6 +187,7 @@ impl Tracer {
                 0 if libc::WSTOPSIG(status) == libc::SIGSEGV && self.emulate_counter(id)? => {
                     return Ok(Turn::ends_if(self.policy.charge(id, Work::Call)));
                 }
+                0 if libc::WSTOPSIG(status) == libc::SIGSEGV && self.emulate_query(id)? => {}
                 0 => {
                     signal = libc::WSTOPSIG(status);
                     self.log(id, format_args!("signal {signal}"));
@@ -215,11 +216,21 @@ impl Tracer {
     fn emulate_counter(&mut self, id: i32) -> io::Result<bool> {
         let process = self.process_of(id);
         let now = clock::read(libc::CLOCK_MONOTONIC, &process.memory, process.inherited.page);
-        let Some(registers) = Registers::read(id)?.after_counter(&process.memory, now) else {
-            return Ok(false);
-        };
+        let registers = Registers::read(id)?.after_counter(&process.memory, now);
+        self.finish_instruction(id, registers)
+    }
+
+    /// Does the same if it asks for the features of the processor. That takes no simulated time,
+    /// because not every processor lets it fault.
+    fn emulate_query(&mut self, id: i32) -> io::Result<bool> {
+        let registers = Registers::read(id)?.after_feature_query(&self.process_of(id).memory);
+        self.finish_instruction(id, registers)
+    }
+
+    fn finish_instruction(&mut self, id: i32, registers: Option<Registers>) -> io::Result<bool> {
+        let Some(registers) = registers else { return Ok(false) };
         // The kernel removes the handler of a signal that a fault raises while it is blocked.
-        if process.inherited.handles_faults && !procfs::handles(id, libc::SIGSEGV)? {
+        if self.process_of(id).inherited.handles_faults && !procfs::handles(id, libc::SIGSEGV)? {
             self.note_unsupported(id, BLOCKED_COUNTER);
         }
         registers.write(id).map(|()| true)

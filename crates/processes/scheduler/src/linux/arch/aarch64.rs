@@ -11,6 +11,8 @@ use seedlog_ptrace::vdso::{Function, STUB_DATA, STUB_SIZE};
 use super::{Registers, STUB_CALL, WALL_CLOCKS, write_set};
 
 pub const BLOCKED_COUNTER: &str = "the counter cntvct_el0 while SIGSEGV is blocked";
+/// Arm has no such call.
+pub const TRAP_FEATURE_QUERIES: Option<(i64, [u64; 2])> = None;
 pub const FUNCTIONS: &[Function] = &[
     Function { name: b"__kernel_clock_gettime\0", replacement: 0 },
     Function { name: b"__kernel_gettimeofday\0", replacement: STUB_GETTIMEOFDAY },
@@ -143,6 +145,10 @@ impl Registers {
         values.regs[0] = result.cast_unsigned();
         write_set(thread, NT_ARM_SYSTEM_CALL, &NO_CALL)?;
         Registers(values).write(thread)
+    }
+
+    pub const fn after_feature_query(&self, _: &Memory) -> Option<Registers> {
+        None
     }
 
     /// Returns them after the current instruction, if that reads the counter or its frequency. The

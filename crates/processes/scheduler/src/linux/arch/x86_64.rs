@@ -1,5 +1,6 @@
 //! x86-64. Its counter is the time-stamp counter, which RDTSC reads.
 
+use std::arch::x86_64::__cpuid_count;
 use std::io;
 
 use libc::user_regs_struct;
@@ -10,7 +11,7 @@ use seedlog_ptrace::vdso::{Function, STUB_DATA, STUB_SIZE};
 
 use super::{Registers, STUB_CALL, WALL_CLOCKS};
 
-pub const BLOCKED_COUNTER: &str = "the RDTSC instruction while SIGSEGV is blocked";
+pub const BLOCKED_COUNTER: &str = "the RDTSC or CPUID instruction while SIGSEGV is blocked";
 pub const FUNCTIONS: &[Function] = &[
     Function { name: b"__vdso_clock_gettime\0", replacement: 0 },
     Function { name: b"__vdso_gettimeofday\0", replacement: STUB_GETTIMEOFDAY },
@@ -28,6 +29,14 @@ const STUB_GETRANDOM: u64 = 212;
 const CALL_SIZE: u64 = 2;
 const RDTSC: &[u8] = &[0x0f, 0x31];
 const RDTSCP: &[u8] = &[0x0f, 0x01, 0xf9];
+const CPUID: &[u8] = &[0x0f, 0xa2];
+const ARCH_SET_CPUID: u64 = 0x1012;
+/// The call that makes CPUID fault, until the next program. Older processors do not support it.
+pub const TRAP_FEATURE_QUERIES: Option<(i64, [u64; 2])> =
+    Some((libc::SYS_arch_prctl, [ARCH_SET_CPUID, 0]));
+/// In ECX of leaf 1 of CPUID, and in EBX of leaf 7.
+const HAS_RDRAND: u32 = 1 << 30;
+const HAS_RDSEED: u32 = 1 << 18;
 const CYCLES_PER_NANOSECOND: u64 = 2;
 
 // The offsets in the clock page are those of `clock::Page`. To this process, the code is only data.
@@ -177,5 +186,23 @@ impl Registers {
         }
         values.rip += u64::try_from(instruction.len()).ok()?;
         Some(Registers(values))
+    }
+
+    /// Returns them after the current instruction, if that is CPUID. The result hides the
+    /// processor's random numbers, so that a library asks the kernel for them.
+    pub fn after_feature_query(&self, memory: &Memory) -> Option<Registers> {
+        let mut code = [0; 2];
+        memory.read(self.0.rip, &mut code).filter(|()| code == CPUID)?;
+        let [leaf, subleaf] = [self.0.rax, self.0.rcx].map(|it| it & u64::from(u32::MAX));
+        let mut features = __cpuid_count(leaf.try_into().ok()?, subleaf.try_into().ok()?);
+        match (leaf, subleaf) {
+            (1, _) => features.ecx &= !HAS_RDRAND,
+            (7, 0) => features.ebx &= !HAS_RDSEED,
+            _ => {}
+        }
+        let [rax, rbx, rcx, rdx] =
+            [features.eax, features.ebx, features.ecx, features.edx].map(u64::from);
+        let rip = self.0.rip + u64::try_from(CPUID.len()).ok()?;
+        Some(Registers(user_regs_struct { rax, rbx, rcx, rdx, rip, ..self.0 }))
     }
 }
