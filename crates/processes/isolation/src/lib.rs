@@ -12,6 +12,7 @@
 //! This crate is internal. Use the `sim` command.
 
 mod container;
+mod copy;
 mod descriptors;
 mod error;
 mod files;
@@ -27,6 +28,7 @@ mod platform;
 use std::path::Path;
 
 pub use container::{Contained, Container, Mount, Step};
+pub use copy::copy_entry;
 pub use descriptors::close_files_on_exec;
 pub use error::Unavailable;
 pub use files::{FileRules, SavedFiles, below};

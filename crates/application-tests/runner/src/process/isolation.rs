@@ -14,7 +14,7 @@ use crate::spec::{Isolation, Test};
 pub(super) const CREATED: &str = "created";
 /// Every JVM writes its counters to a file of its own, every `npm start` writes a log, and Python
 /// caches its bytecode. All work without these files, as libuuid does without its state.
-const INTERNAL_PARTS: [&str; 5] = [
+const OPTIONAL_CACHES: [&str; 5] = [
     "/.npm/_logs/",
     "/.npm/_update-notifier-last-checked/",
     "/hsperfdata_",
@@ -22,21 +22,24 @@ const INTERNAL_PARTS: [&str; 5] = [
     "/var/lib/libuuid/",
 ];
 
+fn is_optional_cache(file: &Path) -> bool {
+    let text = format!("{}/", file.display());
+    file.ends_with(".npm") || OPTIONAL_CACHES.iter().any(|part| text.contains(part))
+}
+
 /// Returns whether a file belongs to the system or to a runtime.
 pub fn is_internal_file(file: &Path) -> bool {
-    let text = format!("{}/", file.display());
     let is_virtual = ["/proc", "/sys", "/dev"].iter().any(|root| file.starts_with(root));
-    (is_virtual && !file.starts_with("/dev/shm"))
-        || !file.is_absolute()
-        || file.ends_with(".npm")
-        || INTERNAL_PARTS.iter().any(|part| text.contains(part))
+    (is_virtual && !file.starts_with("/dev/shm")) || !file.is_absolute() || is_optional_cache(file)
 }
 
 /// Describes a change that was refused, unless its program is known to do without it.
 pub fn refused_write(path: &Path) -> Option<RefusedWrite> {
     let writable = path.ancestors().find(|ancestor| ancestor.exists())?;
     let text = |path: &Path| path.to_string_lossy().replace(char::is_control, "?");
-    (!is_internal_file(path)).then(|| RefusedWrite { path: text(path), writable: text(writable) })
+    // A runtime only tunes its own process there, as the JVM does with `coredump_filter`.
+    let is_optional = is_optional_cache(path) || path.starts_with("/proc");
+    (!is_optional).then(|| RefusedWrite { path: text(path), writable: text(writable) })
 }
 
 impl Workspace {
@@ -59,5 +62,16 @@ impl Workspace {
         let files = Files::new(isolation.method, rules)?;
         files.restore(&test.fixtures.files).map_err(ProcessError::SetupFiles)?;
         Ok(Arc::new(files))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_write_to_a_device_is_reported_and_one_to_a_cache_is_not() {
+        assert!(refused_write(Path::new("/dev/ttyUSB0")).is_some());
+        assert!(refused_write(Path::new("/app/__pycache__/app.pyc")).is_none());
     }
 }

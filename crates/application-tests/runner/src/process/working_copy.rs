@@ -4,12 +4,12 @@
 //! are refused.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use seedlog_isolation::below;
+use seedlog_isolation::{below, copy_entry};
 
 use super::overlay::link_parents;
 
@@ -36,23 +36,18 @@ impl Size {
     }
 }
 
+/// What cannot be copied, such as a socket or a file of another user, is linked.
 fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
-    let file = from.symlink_metadata()?;
-    if file.is_dir() {
-        fs::create_dir(to)?;
+    if copy_entry(from, to).is_err() {
+        return symlink(from, to);
+    }
+    if to.symlink_metadata()?.is_dir() {
         for entry in from.read_dir()? {
             let name = entry?.file_name();
             copy_tree(&from.join(&name), &to.join(&name))?;
         }
-        Ok(())
-    } else if file.is_symlink() {
-        symlink(fs::read_link(from)?, to)
-    } else if file.is_file() && fs::copy(from, to).is_ok() {
-        // Build tools and caches compare the times of files.
-        File::open(to)?.set_modified(file.modified()?)
-    } else {
-        symlink(from, to)
     }
+    Ok(())
 }
 
 fn copy_entries(from: &Path, to: &Path) -> io::Result<()> {
@@ -122,7 +117,10 @@ mod tests {
         fs::create_dir_all(project.join("app/data")).unwrap();
         fs::write(project.join("app/data/state"), "old").unwrap();
         fs::write(project.join("beside"), "").unwrap();
-        File::create(project.join("app/app.jar")).unwrap().set_len(MAX_ENTRY.bytes + 1).unwrap();
+        fs::File::create(project.join("app/app.jar"))
+            .unwrap()
+            .set_len(MAX_ENTRY.bytes + 1)
+            .unwrap();
         let root = workspace.directory.join("copy");
         let kept = project.join("app/data/kept");
         fs::create_dir(&kept).unwrap();

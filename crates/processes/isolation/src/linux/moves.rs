@@ -8,7 +8,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use super::files::Files;
-use super::saved;
+use crate::copy::copy_entry;
 use crate::files::below;
 
 /// The name beside its destination at which a tree is assembled.
@@ -22,7 +22,7 @@ fn device(path: &Path) -> Option<u64> {
 /// Renames where that works, so that a file which is open stays the same.
 fn move_tree(from: &Path, to: &Path) -> io::Result<()> {
     match fs::rename(from, to) {
-        Err(error) if error.kind() == io::ErrorKind::CrossesDevices => saved::copy(from, to)?,
+        Err(error) if error.kind() == io::ErrorKind::CrossesDevices => copy_entry(from, to)?,
         result => return result,
     }
     let original = from.symlink_metadata()?;

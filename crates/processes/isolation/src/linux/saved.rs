@@ -3,40 +3,14 @@
 //! They are copied. An upper layer cannot become a lower one if it is inside the directory that its
 //! overlay covers, as one in `/tmp` is.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
-use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use super::overlay::Overlay;
 use crate::SavedFiles;
+use crate::copy::{copy_entry, remove};
 use crate::files::below;
-
-fn remove(path: &Path) -> io::Result<()> {
-    match path.symlink_metadata() {
-        Ok(file) if file.is_dir() => fs::remove_dir_all(path),
-        Ok(_) => fs::remove_file(path),
-        Err(_) => Ok(()),
-    }
-}
-
-/// Copies a file with its time, a link, or a directory without its entries.
-pub fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    let original = from.symlink_metadata()?;
-    if original.is_dir() && to.symlink_metadata().is_ok_and(|file| file.is_dir()) {
-        return Ok(());
-    }
-    remove(to)?;
-    if original.is_dir() {
-        fs::create_dir_all(to)
-    } else if original.is_symlink() {
-        symlink(fs::read_link(from)?, to)
-    } else {
-        fs::copy(from, to)?;
-        // Build tools and caches compare the times of files.
-        File::open(to)?.set_modified(original.modified()?)
-    }
-}
 
 /// Adds the changes below a directory, whose copy in the upper layer is `upper`.
 fn save_directory(
@@ -57,7 +31,7 @@ fn save_directory(
             saved.removed.push(path);
             continue;
         }
-        copy(&entry.path(), &below(&saved.directory, &path))?;
+        copy_entry(&entry.path(), &below(&saved.directory, &path))?;
         saved.changed.push(path.clone());
         if kind.is_dir() {
             // A directory that was removed and created again has no such marks.
@@ -83,7 +57,7 @@ pub fn save(overlay: &Overlay, directory: &Path) -> io::Result<SavedFiles> {
 pub fn restore(overlay: &Overlay, saved: &SavedFiles) -> io::Result<()> {
     saved.removed.iter().try_for_each(|path| remove(&below(&overlay.root, path)))?;
     for path in &saved.changed {
-        copy(&below(&saved.directory, path), &below(&overlay.root, path))?;
+        copy_entry(&below(&saved.directory, path), &below(&overlay.root, path))?;
     }
     Ok(())
 }
