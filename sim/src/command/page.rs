@@ -17,7 +17,8 @@ pub fn page_of_served(run: Run, result: &SessionReport, command: &str) -> String
     summary.push(("records", SessionReport::totals(report).join(", ")));
     summary.extend(clients(result));
     summary.extend(report.notes.iter().map(|note| (note.kind, note.text.clone())));
-    page_of_run(&report.scenario, &report.claim, report.verdict, command, &summary, data)
+    let (scenario, claim) = (&report.scenario, &report.claim);
+    page_of_run(scenario, claim, report.verdict, command, &summary, data, std::convert::identity)
 }
 
 /// Returns the page of `sim test`, which includes a page with the cluster of one trial.
@@ -26,7 +27,8 @@ pub fn page_of_test(name: &str, outcome: &mut Outcome) -> String {
         let summary = Vec::from_iter(clients(&session.state()));
         let mut run = RunData::new(session.run, outcome.verdict, None, Some(&[]), None);
         run.extend_timeline(outcome.steps.iter().map(|it| (it.at, &*it.process, &*it.message)));
-        page_of_run(name, "", outcome.verdict, "sim test ... --html FILE", &summary, run)
+        let hide = |data| outcome.without_secrets(data);
+        page_of_run(name, "", outcome.verdict, "sim test ... --html FILE", &summary, run, hide)
     });
     page_of_application(&outcome.page_data(name, cluster.as_deref()))
 }

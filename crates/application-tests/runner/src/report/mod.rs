@@ -117,6 +117,8 @@ pub struct Outcome {
     pub replay: Option<String>,
     /// The other findings, and the trials that hung or stalled.
     pub further: Vec<Outcome>,
+    /// Those that were hidden. The cluster still has them.
+    secrets: Secrets,
     /// Why it is undecided.
     reason: Option<ReasonId>,
     /// The word before the summary.
@@ -161,6 +163,7 @@ impl Outcome {
             rows: Vec::new(),
             log: Vec::new(),
             session: None,
+            secrets: Secrets::default(),
             replay: None,
             further: Vec::new(),
             reason: conclusion.reason(),
@@ -596,6 +599,7 @@ impl Outcome {
 
 impl Redact for Outcome {
     fn hide(&mut self, secrets: &Secrets) {
+        self.secrets = secrets.clone();
         self.summary.hide(secrets);
         let notes = self.steps.iter_mut().chain(&mut self.log).chain(&mut self.stacks);
         notes.for_each(|note| note.message.hide(secrets));

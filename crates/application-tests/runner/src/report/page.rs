@@ -166,6 +166,12 @@ impl Outcome {
         })
     }
 
+    /// Hides the secrets of the test in data about its cluster.
+    #[must_use]
+    pub fn without_secrets(&self, data: Value) -> Value {
+        self.secrets.redact(data).into_inner()
+    }
+
     /// Returns the data of the page. `cluster` is a page with the events of the cluster.
     #[must_use]
     pub fn page_data(&self, name: &str, cluster: Option<&str>) -> Value {

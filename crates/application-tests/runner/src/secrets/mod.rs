@@ -109,8 +109,9 @@ fn is_dummy(value: &str) -> bool {
         || lower.trim_start_matches("test").is_empty()
 }
 
-/// Returns a value in a form, in hexadecimal digits, and in Base64. That may encode it together
-/// with other bytes, so there is one text for each alignment, without the characters at its ends.
+/// Returns a value as a list of bytes, in hexadecimal digits, and in Base64. That may encode it
+/// together with other bytes, so there is one text for each alignment, without the characters at
+/// its ends.
 fn encodings(value: &str) -> Vec<String> {
     let mut all = vec![BASE64_STANDARD.encode(value)];
     for offset in 0..3_usize {
@@ -119,7 +120,10 @@ fn encodings(value: &str) -> Vec<String> {
     }
     all.extend(all.clone().iter().map(|text| text.replace('+', "-").replace('/', "_")));
     all.push(data_encoding::HEXLOWER.encode(value.as_bytes()));
-    all.push(value.replace(' ', "+"));
+    // Go, the JVM and JSON print bytes as decimal numbers, and Node.js in hexadecimal digits.
+    let numbers = Vec::from_iter(value.bytes().map(|byte| byte.to_string()));
+    all.extend([" ", ", ", ","].map(|separator| numbers.join(separator)));
+    all.push(Vec::from_iter(value.bytes().map(|byte| format!("{byte:02x}"))).join(" "));
     all
 }
 
@@ -249,6 +253,8 @@ impl Prefixes {
 #[derive(Clone, Default)]
 pub struct Secrets {
     values: Arc<BTreeSet<String>>,
+    /// The values that are so short that they may be a part of an ordinary word.
+    whole_words: Arc<BTreeSet<String>>,
     lengths_by_prefix: Arc<BTreeMap<[u8; MIN_LENGTH], BTreeSet<usize>>>,
     prefixes: Arc<Prefixes>,
     /// Those with which the application may log in, including the ones too short to hide.
@@ -287,7 +293,11 @@ impl Secrets {
         {
             return;
         }
-        for text in encodings(value).into_iter().chain([value.into()]) {
+        let readable = [value.into(), value.replace(' ', "+")];
+        if value.len() < MIN_LENGTH_IN_WORD {
+            Arc::make_mut(&mut self.whole_words).extend(readable.clone());
+        }
+        for text in encodings(value).into_iter().chain(readable) {
             let Some(prefix) = text.as_bytes().first_chunk() else { continue };
             let lengths = Arc::make_mut(&mut self.lengths_by_prefix).entry(*prefix).or_default();
             lengths.insert(text.len());
@@ -306,10 +316,11 @@ impl Secrets {
         let prefix = text.as_bytes()[start..].first_chunk::<MIN_LENGTH>()?;
         let mut ends = self.lengths_by_prefix.get(prefix)?.iter().map(|length| start + length);
         let whole = ends.rfind(|&end| {
-            text.get(start..end).is_some_and(|value| self.values.contains(value))
-                && (end - start >= MIN_LENGTH_IN_WORD
-                    || !(text[..start].ends_with(char::is_alphanumeric)
-                        || text[end..].starts_with(char::is_alphanumeric)))
+            text.get(start..end).is_some_and(|value| {
+                let is_in_word = text[..start].ends_with(char::is_alphanumeric)
+                    || text[end..].starts_with(char::is_alphanumeric);
+                self.values.contains(value) && !(is_in_word && self.whole_words.contains(value))
+            })
         });
         whole.or_else(|| {
             let limit = text.floor_char_boundary(start + MAX_CUT_LENGTH + CUT.len());

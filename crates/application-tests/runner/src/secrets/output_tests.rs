@@ -47,6 +47,20 @@ fn check(templates: &[&str], secret: &str) {
 }
 
 #[test]
+fn a_short_known_secret_is_hidden_inside_base64_and_in_a_list_of_bytes() {
+    let secrets = Secrets::new(vec!["q7Zx".into()]);
+    let hide = |text: String| secrets.redact(text).into_inner();
+    for user in ["shop", "store", "stores"] {
+        let encoded = BASE64_STANDARD.encode(format!("{user} q7Zx and more"));
+        assert!(hide(encoded).contains("***"), "{user}");
+    }
+    for bytes in ["113 55 90 120", "113, 55, 90, 120", "113,55,90,120", "71 37 5a 78"] {
+        assert_eq!(hide(format!("sent [{bytes}]")), "sent [***]");
+    }
+    assert_eq!(hide("aq7Zxa".into()), "aq7Zxa");
+}
+
+#[test]
 fn the_value_of_a_name_is_hidden_whatever_it_looks_like() {
     let templates = [
         r#"{"user":"shop","password":"§","port":1}"#,

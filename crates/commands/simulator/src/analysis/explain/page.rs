@@ -1,6 +1,7 @@
 //! Writes the HTML page: a self-contained file with the run's data and the scripts that render it.
 
 use serde::Serialize;
+use serde_json::Value;
 
 use super::branches::BRANCHES;
 use super::run_data::RunData;
@@ -108,9 +109,10 @@ pub fn page_of_run(
     command: &str,
     summary: &[Row],
     mut run: RunData,
+    hide_secrets: impl FnOnce(Value) -> Value,
 ) -> String {
     run.fit(BYTES);
-    render(&Page {
+    render(&hide_secrets(serde_json::json!(Page {
         scenario,
         heading: &format!("{scenario}: {}", verdict.name()),
         claim,
@@ -121,7 +123,7 @@ pub fn page_of_run(
         faults: Vec::new(),
         branches: None,
         runs: vec![run],
-    })
+    })))
 }
 
 /// Renders the page of `sim test`.
