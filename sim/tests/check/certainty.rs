@@ -294,3 +294,37 @@ fn idempotence_in_librdkafka_comes_with_one_request_in_flight() {
     write(&folder, "a.js", with("{ 'enable.idempotence': true, 'max.in.flight': 1 }"));
     assert!(!has_rule(&check(&folder, ""), "librdkafka-first-batch"));
 }
+
+#[test]
+fn a_client_in_a_file_that_is_not_read_keeps_a_claim_from_holding() {
+    for (name, text) in [
+        ("beans.xml", "<map><entry key=\"acks\" value=\"1\"/></map>"),
+        ("send.c", "rd_kafka_conf_set(conf, \"acks\", \"0\", error, size);"),
+        ("send.sh", "#!/bin/sh\nkcat -P -t orders -X acks=0"),
+    ] {
+        let folder = repository(name, &[SPRING, [name, text], ["README.md", "Never set acks=0."]]);
+        let report = check(&folder, "");
+        assert!(report["verdict"] == "undecided" && has_rule(&report, "not-read"), "{report}");
+        assert_eq!(check(&folder, &format!(" --exclude {name}"))["verdict"], "held");
+    }
+}
+
+#[test]
+fn linked_directories_and_tracked_files_are_read_even_if_they_are_ignored() {
+    const UNSAFE: &str = "spring.kafka.producer.acks: 0";
+    let linked = repository("linked", &[SPRING, ["../pay/application.yml", UNSAFE]]);
+    for (target, link) in [("../pay", "pay"), (".", "again"), ("absent", "broken")] {
+        std::os::unix::fs::symlink(target, linked.join(link)).unwrap();
+    }
+    assert_eq!(check(&linked, "")["verdict"], "violated");
+
+    let files = [SPRING, ["pay/application.yml", UNSAFE], [".gitignore", "pay/"]];
+    let tracked = repository("tracked", &files);
+    let git =
+        |args: &[&str]| std::process::Command::new("git").args(args).current_dir(&tracked).output();
+    if git(&["init"]).is_ok() {
+        assert_eq!(check(&tracked, "")["verdict"], "held");
+        git(&["add", "--force", "pay"]).unwrap();
+        assert_eq!(check(&tracked, "")["verdict"], "violated");
+    }
+}

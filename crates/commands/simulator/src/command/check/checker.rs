@@ -64,9 +64,14 @@ impl<'a> Checker<'a> {
         Deployment::read(&self.args.files, &self.options).map_err(CheckError::Settings)
     }
 
-    pub fn read_repository(&mut self, mut files: Vec<PathBuf>) -> Result<Repository, CheckError> {
+    pub fn read_repository(
+        &mut self,
+        mut files: Vec<PathBuf>,
+        other_files: Vec<PathBuf>,
+    ) -> Result<Repository, CheckError> {
         let mut scan = ScanOptions::default();
         scan.roots.clone_from(&self.args.files);
+        scan.other_files = other_files;
         scan.includes_development = self.args.include_dev;
         let mut renderer = Renderer {
             paths: &mut files,

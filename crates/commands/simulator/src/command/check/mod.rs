@@ -99,7 +99,7 @@ fn check_directories(mut checker: Checker<'_>, args: &CheckArgs) -> Result<u8, C
         return Err(CheckError::OneScenarioOfDirectory);
     }
     let scan = scan::scan(&args.files, &args.exclude, &checker.progress)?;
-    let repository = &checker.read_repository(scan.candidates)?;
+    let repository = &checker.read_repository(scan.candidates, scan.others)?;
     let applications = &checker.check_repository(repository)?;
     let summaries =
         Vec::from_iter(applications.iter().flat_map(|checked| &checked.results).flatten());

@@ -1,8 +1,10 @@
 //! Lists the files of a repository that may have Kafka configuration.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use ignore::{DirEntry, WalkBuilder};
@@ -56,12 +58,13 @@ const BUILD_FILES: [&str; 9] = [
 ];
 
 /// What the report says about the files that are not read.
-pub const SKIPPED: &str = "ignored files, build output, dependencies, tests, the profile test \
-                           and links to directories";
+pub const SKIPPED: &str = "ignored files, build output, dependencies, tests and the profile test";
 
 #[derive(Default)]
 pub struct Scan {
     pub candidates: Vec<PathBuf>,
+    /// The files that have no known format.
+    pub others: Vec<PathBuf>,
     /// The number of all files that were seen.
     pub files: u64,
 }
@@ -134,32 +137,86 @@ pub fn scan(
 ) -> Result<Scan, CheckError> {
     let exclusions = exclusions(excluded).map_err(CheckError::Exclude)?;
     progress.stage("looking for Kafka configuration".into());
-    let mut scan = Scan::default();
+    let mut files = Vec::new();
     for root in roots {
         let mut walk = WalkBuilder::new(root);
         // The result must be the same on every machine, and in an archive without `.git`.
         let is_in_git = std::path::absolute(root)
             .is_ok_and(|it| it.ancestors().any(|it| it.join(".git").exists()));
         walk.hidden(false).git_global(false).require_git(is_in_git).parents(is_in_git);
-        let exclusions = exclusions.clone();
-        let root = root.clone();
-        walk.filter_entry(move |entry| {
-            !is_skipped(entry) && !is_excluded(&exclusions, &root, entry)
-        });
-        for entry in walk.build() {
-            let entry = entry.map_err(CheckError::Walk)?;
-            let path = entry.path();
-            let is_file = entry.file_type().is_some_and(|kind| !kind.is_dir());
-            if !is_file {
-                progress.stage(format!("listing files: {}", scan.files));
-            }
-            scan.files += u64::from(is_file);
-            if is_file && (is_candidate(path) || (entry.depth() == 0 && !path.is_dir())) {
-                scan.candidates.push(path.strip_prefix(".").unwrap_or(path).into());
-            }
+        let mut walks = vec![walk];
+        let tracked = if is_in_git { tracked_and_ignored(root) } else { BTreeSet::new() };
+        if !tracked.is_empty() {
+            walks.push(WalkBuilder::new(root).standard_filters(false).clone());
+        }
+        let inside = root.canonicalize().unwrap_or_default();
+        for (index, walk) in walks.iter_mut().enumerate() {
+            let (exclusions, root, inside) = (exclusions.clone(), root.clone(), inside.clone());
+            let only = (index > 0).then(|| tracked.clone());
+            walk.follow_links(true).filter_entry(move |entry| {
+                only.as_ref().is_none_or(|paths| paths.contains(entry.path()))
+                    && !is_skipped(entry)
+                    && !is_excluded(&exclusions, &root, entry)
+                    && !leads_back(entry, &inside)
+            });
+            add_files(walk, &mut files, progress)?;
         }
     }
-    scan.candidates.sort();
-    scan.candidates.dedup();
-    Ok(scan)
+    files.sort();
+    files.dedup();
+    let count = files.len().try_into().unwrap_or(u64::MAX);
+    let (candidates, others) = files.into_iter().partition::<Vec<_>, _>(|path| {
+        is_candidate(path)
+            || roots.iter().any(|root| root.strip_prefix(".").unwrap_or(root) == path)
+    });
+    let others = others.into_iter().filter(|path| path.is_file()).collect();
+    Ok(Scan { candidates, others, files: count })
+}
+
+fn add_files(
+    walk: &WalkBuilder,
+    files: &mut Vec<PathBuf>,
+    progress: &Progress,
+) -> Result<(), CheckError> {
+    for entry in walk.build() {
+        match entry {
+            Ok(entry) if entry.file_type().is_some_and(|kind| kind.is_dir()) => {
+                progress.stage(format!("listing files: {}", files.len()));
+            }
+            Ok(entry) => files.push(entry.path().strip_prefix(".").unwrap_or(entry.path()).into()),
+            Err(error) if is_about_link(&error) => {}
+            Err(error) => return Err(CheckError::Walk(error)),
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether a link has no target, or leads to a directory that contains it.
+fn is_about_link(error: &ignore::Error) -> bool {
+    if let ignore::Error::WithDepth { err, .. } = error {
+        is_about_link(err)
+    } else if let ignore::Error::WithPath { path, .. } = error {
+        path.is_symlink() && !path.exists()
+    } else {
+        matches!(error, ignore::Error::Loop { .. })
+    }
+}
+
+/// Returns whether a link leads to a directory that is searched anyway, or to one around that.
+fn leads_back(entry: &DirEntry, root: &Path) -> bool {
+    let is_linked_directory = entry.path_is_symlink() && entry.depth() > 0 && entry.path().is_dir();
+    is_linked_directory
+        && (entry.path().canonicalize())
+            .is_ok_and(|target| target.starts_with(root) || root.starts_with(target))
+}
+
+/// Returns the files that Git tracks although `.gitignore` matches them, with their directories.
+fn tracked_and_ignored(root: &Path) -> BTreeSet<PathBuf> {
+    // The configuration of a repository could otherwise name a program to run.
+    let arguments = ["-c", "core.fsmonitor=false", "ls-files", "-z", "-ci", "--exclude-standard"];
+    let output = Command::new("git").args(arguments).current_dir(root).output();
+    let names = output.map(|output| output.stdout).unwrap_or_default();
+    let names = String::from_utf8_lossy(&names);
+    let files = Vec::from_iter(names.split_terminator('\0').map(|name| root.join(name)));
+    files.iter().flat_map(|file| file.ancestors()).map(PathBuf::from).collect()
 }

@@ -27,6 +27,7 @@ mod survey;
 mod tables;
 #[cfg(test)]
 mod tests;
+mod unknown_format;
 mod unread;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,7 +2,7 @@
 //! once, with sound clients.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use seedlog::collections::CompactSort as _;
 use seedlog_config_files::{Cache, ContentKind, Origin, Scope};
@@ -10,7 +10,11 @@ use seedlog_config_files::{Cache, ContentKind, Origin, Scope};
 use super::clusters::{self, Usage};
 use super::code::{Code, Framework};
 use super::survey::{Found, Group, Survey, Unreadable, label};
-use super::{Assumptions, Deployment, Development, Options, Place, Unread, UnreadKind, modules};
+use super::unknown_format::client_setting;
+use super::{
+    Assumptions, Deployment, Development, Options, Place, Unread, UnreadKind, is_source_file,
+    modules,
+};
 use crate::scenario::text::Error;
 
 /// Which brokers and topics of a repository to judge.
@@ -26,6 +30,8 @@ pub struct ScanOptions {
     pub overlays: Vec<Place>,
     /// The files that were left out of the paths, because they are for development.
     pub development: Vec<Development>,
+    /// The files that have no known format.
+    pub other_files: Vec<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -160,9 +166,35 @@ impl Repository {
         for group in servers {
             repository.add_servers(&group, &usage, options, cache);
         }
+        let is_script = |path: &Path| path.extension().is_none_or(|it| it == "sh" || it == "bash");
+        let unclaimed =
+            paths.iter().filter(|path| is_script(path) || !is_source_file(path)).filter(|path| {
+                let name = path.display().to_string();
+                !code.has_read(&name) && found.iter().chain(&images).all(|it| it.input.name != name)
+            });
+        repository.add_unknown_formats(unclaimed.chain(&scan.other_files), scan);
         repository.settle_unread_files(assumptions);
         repository.development.extend(scan.development.iter().cloned());
         repository
+    }
+
+    /// Lists the files that configure a client, and from which nothing was read.
+    fn add_unknown_formats<'a>(
+        &mut self,
+        paths: impl Iterator<Item = &'a PathBuf>,
+        scan: &ScanOptions,
+    ) {
+        for path in paths.filter(|path| !scan.rendered.contains_key(*path)) {
+            let name = path.display().to_string();
+            let mut applications = self.applications.iter();
+            let is_known = applications.any(|known| known.files.contains(&name))
+                || self.development.iter().any(|known| known.place.file == name);
+            let Some(error) = (!is_known).then(|| client_setting(path)).flatten() else { continue };
+            match Development::of_path(&name, scan) {
+                Some(development) => self.development.push(development),
+                None => self.add_unreadable(&name, Unreadable { error, keys: Vec::new() }),
+            }
+        }
     }
 
     fn add_topics_and_overlays(&mut self, code: &Code, scan: &ScanOptions) {
