@@ -221,6 +221,12 @@ fn the_check_of_a_directory_can_be_repeated_with_its_outputs_in_it() {
     assert_ne!(first, Some(2), "{output}");
     let (second, output) = run(&directory, line);
     assert_eq!(second, first, "{output}");
+    write(&directory, "producer.properties", "bootstrap.servers=kafka:9092\nacks=0\n");
+    let reported = "check . --seeds 1 --claim lost=0 --sarif sarif.json --junit r.xml";
+    assert_eq!(run(&directory, reported).0, Some(1));
+    write(&directory, "producer.properties", "bootstrap.servers=kafka:9092\nacks=all\n");
+    let (fixed, output) = run(&directory, reported);
+    assert_eq!(fixed, first, "{output}");
 }
 
 #[test]

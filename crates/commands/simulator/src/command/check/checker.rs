@@ -16,6 +16,7 @@ use super::render::{Rendered, Renderer};
 use super::saved::slug;
 use super::verdict::{Roles, Summary};
 use crate::command::cli::CheckArgs;
+use crate::command::output::FileKind;
 use crate::command::progress::catch_ctrl_c;
 use crate::scenario::claims::Claim;
 use crate::scenario::deployment::{
@@ -72,6 +73,7 @@ impl<'a> Checker<'a> {
         let mut scan = ScanOptions::default();
         scan.roots.clone_from(&self.args.files);
         scan.other_files = other_files;
+        scan.is_report = Some(FileKind::is_report);
         scan.includes_development = self.args.include_dev;
         let mut renderer = Renderer {
             paths: &mut files,

@@ -61,6 +61,12 @@ impl FileKind {
         }
     }
 
+    /// Returns whether `sim` has written this text as the report or the recording of a run.
+    pub fn is_report(text: &str) -> bool {
+        let kinds = [Self::Junit, Self::Sarif, Self::Html, Self::RunRecording];
+        kinds.iter().any(|kind| kind.recognizes(text))
+    }
+
     /// Returns whether `sim` has written this text as a file of this kind.
     pub(super) fn recognizes(self, text: &str) -> bool {
         // Git may have changed the line endings.

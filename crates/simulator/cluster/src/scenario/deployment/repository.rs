@@ -32,6 +32,8 @@ pub struct ScanOptions {
     pub development: Vec<Development>,
     /// The files that have no known format.
     pub other_files: Vec<PathBuf>,
+    /// Recognizes the text of a report, which names settings without configuring a client.
+    pub is_report: Option<fn(&str) -> bool>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -189,7 +191,8 @@ impl Repository {
             let mut applications = self.applications.iter();
             let is_known = applications.any(|known| known.files.contains(&name))
                 || self.development.iter().any(|known| known.place.file == name);
-            let Some(error) = (!is_known).then(|| client_setting(path)).flatten() else { continue };
+            let error = (!is_known).then(|| client_setting(path, scan)).flatten();
+            let Some(error) = error else { continue };
             match Development::of_path(&name, scan) {
                 Some(development) => self.development.push(development),
                 None => self.add_unreadable(&name, Unreadable { error, keys: Vec::new() }),

@@ -8,6 +8,8 @@ use std::path::Path;
 
 use seedlog_config_files::{MAX_BYTES, Origin};
 
+use super::ScanOptions;
+use crate::scenario::ExtendedScenario;
 use crate::scenario::text::Error;
 
 /// A binary file has a zero byte in such a start.
@@ -17,7 +19,7 @@ const PROSE: [&str; 10] =
     ["adoc", "csv", "htm", "html", "log", "markdown", "md", "mdx", "rst", "svg"];
 const BOOLEANS: &[&str] = &["true", "false"];
 /// The keys that only a Kafka client has, each with its values. An empty list stands for any.
-const SETTINGS: [(&str, &[&str]); 8] = [
+const SETTINGS: [(&str, &[&str]); 9] = [
     ("acks", &["0", "1", "-1", "all"]),
     ("auto.offset.reset", &["earliest", "latest", "smallest", "largest", "none", "error"]),
     ("bootstrap.servers", &[]),
@@ -26,6 +28,7 @@ const SETTINGS: [(&str, &[&str]); 8] = [
     ("enable.idempotence", BOOLEANS),
     ("isolation.level", &["read.committed", "read.uncommitted"]),
     ("metadata.broker.list", &[]),
+    ("required.acks", &["0", "1", "-1", "all"]),
 ];
 
 /// Returns the first key that a line sets.
@@ -43,8 +46,11 @@ fn setting_in(line: &str) -> Option<&'static str> {
     words.windows(2).find_map(|pair| {
         let name = pair[0].trim_end_matches(".config").replace('-', ".");
         let (key, _) = SETTINGS.iter().find(|(key, values)| {
-            let is_key =
+            let is_dotted =
                 name.strip_suffix(key).is_some_and(|it| it.is_empty() || it.ends_with('.'));
+            // A single word in camel case, as in `pendingAcks`, can mean anything.
+            let is_camel_case = key.contains('.') && name.ends_with(&key.replace('.', ""));
+            let is_key = is_dotted || is_camel_case;
             // A variable such as `KAFKA_BOOTSTRAP_SERVERS` only tells a program where its brokers
             // are.
             let is_literal = || line.contains(key) && pair[0] == *key;
@@ -64,7 +70,7 @@ fn read_text(path: &Path) -> Option<String> {
 }
 
 /// Describes the first line of a file that configures a client.
-pub fn client_setting(path: &Path) -> Option<Error> {
+pub fn client_setting(path: &Path, scan: &ScanOptions) -> Option<Error> {
     let extension = path.extension().unwrap_or_default().to_string_lossy().to_lowercase();
     let text = read_text(path).filter(|_| !PROSE.contains(&&*extension))?;
     let lower = text.to_ascii_lowercase();
@@ -73,7 +79,12 @@ pub fn client_setting(path: &Path) -> Option<Error> {
     last_words.find(|word| lower.contains(word))?;
     let (line, key) =
         (1..).zip(text.lines()).find_map(|(at, line)| Some((at, setting_in(line)?)))?;
-    let origin = Origin::Line { file: path.display().to_string().into(), line };
+    let file = path.display().to_string();
+    let is_scenario = extension == "toml" && ExtendedScenario::parse(&file, &text, &[]).is_ok();
+    if is_scenario || scan.is_report.is_some_and(|is_report| is_report(&text)) {
+        return None;
+    }
+    let origin = Origin::Line { file: file.into(), line };
     let problem = format!("sets {key} for a Kafka client, in a form that is not read");
     Some(Error::new(
         &origin,
@@ -95,13 +106,15 @@ mod tests {
             "kcat -P -b kafka:9092 -t payments -X request.required.acks=0",
             "kafka-console-producer --request-required-acks 1",
             r#"config.set("bootstrap.servers", brokers)"#,
+            r#"<to uri="kafka:orders?brokers=k:9092&amp;requestRequiredAcks=0"/>"#,
+            r#"<property name="autoOffsetReset" value="latest"/>"#,
             "(assoc ProducerConfig/ACKS_CONFIG \"1\")",
         ] {
             assert!(setting_in(line).is_some(), "{line}");
         }
         for line in [
             "# acks=0 loses records",
-            "int callbacks = 0; int acks = count;",
+            "int callbacks = 0; int acks = count; int pendingAcks = 0;",
             "export KAFKA_BOOTSTRAP_SERVERS=kafka:9092",
             "kafka-topics --bootstrap-server kafka:9092 --list",
         ] {
