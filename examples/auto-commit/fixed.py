@@ -11,6 +11,7 @@ import queue
 import sys
 import threading
 import time
+from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer
 
@@ -29,6 +30,16 @@ pending: queue.Queue[Message] = queue.Queue()
 finished: queue.Queue[Message] = queue.Queue()
 
 
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        order = json.loads(message.value() or b"")
+        return {"id": order["id"]}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
+
+
 def on_delivery(error: KafkaError | None, _message: Message) -> None:
     if error:
         raise KafkaException(error)
@@ -37,11 +48,11 @@ def on_delivery(error: KafkaError | None, _message: Message) -> None:
 def work() -> None:
     while True:
         message = pending.get()
-        order = json.loads(message.value() or b"")
-        time.sleep(0.01)  # Stands in for a call to the carrier.
-        shipment = json.dumps({"order": order["id"], "status": "booked"})
-        producer.produce("shipments", shipment, message.key(), on_delivery=on_delivery)
-        producer.flush()
+        if order := parse(message):
+            time.sleep(0.01)  # Stands in for a call to the carrier.
+            shipment = json.dumps({"order": order["id"], "status": "booked"})
+            producer.produce("shipments", shipment, message.key(), on_delivery=on_delivery)
+            producer.flush()
         finished.put(message)
 
 

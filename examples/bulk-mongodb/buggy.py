@@ -7,7 +7,7 @@ import json
 import os
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer, KafkaException, Message
 from pymongo import MongoClient
 from pymongo.errors import BulkWriteError
 
@@ -21,6 +21,16 @@ consumer = Consumer(
         "enable.auto.commit": False,
     }
 )
+
+
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        order = json.loads(message.value() or b"")
+        return {field: order[field] for field in ("id", "amount")}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
 
 
 def store(orders: list[dict[str, Any]]) -> None:
@@ -39,5 +49,6 @@ while True:
         if message.error():
             raise KafkaException(message.error())
     if messages:
-        store([json.loads(message.value() or b"") for message in messages])
+        if orders := [order for message in messages if (order := parse(message))]:
+            store(orders)
         consumer.commit(asynchronous=False)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer
 
@@ -23,6 +24,16 @@ consumer = Consumer(
 )
 
 
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        order = json.loads(message.value() or b"")
+        return {field: order[field] for field in ("id", "amount")}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
+
+
 def on_delivery(error: KafkaError | None, _message: Message) -> None:
     if error:
         raise KafkaException(error)
@@ -36,7 +47,8 @@ while True:
     for message in messages:
         if message.error():
             raise KafkaException(message.error())
-        order = json.loads(message.value() or b"")
+        if (order := parse(message)) is None:
+            continue
         invoice = json.dumps({"order": order["id"], "total": order["amount"]})
         producer.produce("invoices", invoice, message.key(), on_delivery=on_delivery)
     consumer.commit(asynchronous=False)

@@ -43,6 +43,11 @@ public final class Fixed {
             }
             producer.beginTransaction();
             for (ConsumerRecord<String, String> sale : sales) {
+                // A bad record must not block those after it.
+                if (sale.value() == null || sale.value().length() > 100_000) {
+                    System.err.println("skipped the record at offset " + sale.offset());
+                    continue;
+                }
                 String payout = "{\"sale\":" + sale.value() + "}";
                 producer.send(new ProducerRecord<>("payouts", sale.key(), payout));
             }

@@ -6,9 +6,10 @@ transaction, so the order is shipped without a payment.
 
 import json
 import os
+from typing import Any
 
 import pymysql
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer, KafkaException, Message
 from pymysql.constants.ER import LOCK_DEADLOCK
 
 db = pymysql.connect(
@@ -27,6 +28,16 @@ consumer = Consumer(
         "enable.auto.commit": False,
     }
 )
+
+
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        order = json.loads(message.value() or b"")
+        return {field: order[field] for field in ("id", "amount")}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
 
 
 def execute(sql: str, values: list[object]) -> None:
@@ -52,7 +63,8 @@ while True:
     for message in messages:
         if message.error():
             raise KafkaException(message.error())
-        order = json.loads(message.value() or b"")
+        if (order := parse(message)) is None:
+            continue
         store(order["id"], order["amount"])
     if messages:
         consumer.commit(asynchronous=False)

@@ -7,10 +7,21 @@ import json
 import os
 import sys
 from collections.abc import Callable
+from typing import Any
 
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer, KafkaException, Message
 
 Write = Callable[[str, int], object]
+
+
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        record = json.loads(message.value() or b"")
+        return {field: record[field] for field in ("id", "amount")}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
 
 
 def connect_postgres() -> Write:
@@ -71,7 +82,8 @@ while True:
     for message in messages:
         if message.error():
             raise KafkaException(message.error())
-        record = json.loads(message.value() or b"")
+        if (record := parse(message)) is None:
+            continue
         for write in writes:
             write(record["id"], record["amount"])
     if messages:

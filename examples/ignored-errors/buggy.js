@@ -9,12 +9,28 @@ const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartiti
 const consumer = kafka.consumer({ groupId: "receipts", maxWaitTimeInMs: 100 });
 
 /**
+ * Returns nothing for a bad record, which must not block those after it.
+ * @param {import("kafkajs").KafkaMessage} message
+ * @returns {{id: string, amount: number} | undefined}
+ */
+function parse(message) {
+  try {
+    const { id, amount } = JSON.parse(String(message.value));
+    if (id === undefined) throw new Error("it has no ID");
+    return { id, amount };
+  } catch (error) {
+    console.warn(`skipped the record at offset ${message.offset}: ${error}`);
+    return undefined;
+  }
+}
+
+/**
  * @param {import("kafkajs").EachMessagePayload} payload
  * @returns {Promise<void>}
  */
 async function sendReceipt({ message }) {
-  /** @type {{id: string, amount: number}} */
-  const payment = JSON.parse(String(message.value));
+  const payment = parse(message);
+  if (!payment) return;
   const value = JSON.stringify({ payment: payment.id, paid: payment.amount });
   try {
     await producer.send({ topic: "receipts", messages: [{ key: message.key, value }] });

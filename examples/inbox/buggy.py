@@ -6,9 +6,10 @@ transactions, the order is skipped although it has no payment.
 
 import json
 import os
+from typing import Any
 
 import psycopg
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer, KafkaException, Message
 
 db = psycopg.connect(os.environ["DATABASE_URL"])
 consumer = Consumer(
@@ -19,6 +20,16 @@ consumer = Consumer(
         "enable.auto.commit": False,
     }
 )
+
+
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        order = json.loads(message.value() or b"")
+        return {field: order[field] for field in ("id", "amount")}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
 
 
 def pay(order_id: str, amount: int) -> None:
@@ -36,7 +47,8 @@ while True:
     for message in messages:
         if message.error():
             raise KafkaException(message.error())
-        order = json.loads(message.value() or b"")
+        if (order := parse(message)) is None:
+            continue
         pay(order["id"], order["amount"])
     if messages:
         consumer.commit(asynchronous=False)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+from typing import Any
 
 from confluent_kafka import (
     OFFSET_STORED,
@@ -26,6 +27,16 @@ settings = {
     "auto.offset.reset": "earliest",
     "enable.auto.commit": False,
 }
+
+
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        order = json.loads(message.value() or b"")
+        return {field: order[field] for field in ("id", "amount")}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
 
 
 def load_customers() -> dict[bytes | None, object]:
@@ -66,7 +77,8 @@ while True:
     for message in messages:
         if message.error():
             raise KafkaException(message.error())
-        order = json.loads(message.value() or b"")
+        if (order := parse(message)) is None:
+            continue
         enriched = json.dumps({**order, "customer": customers.get(message.key())})
         producer.produce("enriched-orders", enriched, message.key(), on_delivery=on_delivery)
     producer.flush()

@@ -7,6 +7,7 @@ import java.sql.SQLException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
@@ -25,6 +26,18 @@ public final class Fixed {
 
     record Transfer(String id, String account, long amount) {}
 
+    /** Returns null for a bad record, which must not block those after it. */
+    private static Transfer parse(ObjectMapper json, ConsumerRecord<String, String> record) {
+        try {
+            Transfer transfer = json.readValue(record.value(), Transfer.class);
+            Objects.requireNonNull(transfer.id());
+            return transfer;
+        } catch (IOException | RuntimeException error) {
+            System.err.println("skipped the record at offset " + record.offset() + ": " + error);
+            return null;
+        }
+    }
+
     private static void apply(Connection db, Transfer transfer) throws SQLException {
         try (PreparedStatement mark = db.prepareStatement(MARK);
                 PreparedStatement debit = db.prepareStatement(DEBIT)) {
@@ -37,7 +50,7 @@ public final class Fixed {
         }
     }
 
-    public static void main(String[] args) throws IOException, SQLException {
+    public static void main(String[] args) throws SQLException {
         ObjectMapper json = new ObjectMapper();
         HikariDataSource pool = new HikariDataSource();
         pool.setJdbcUrl(System.getenv("JDBC_DATABASE_URL"));
@@ -48,6 +61,7 @@ public final class Fixed {
                 "group.id", "ledger",
                 "auto.offset.reset", "earliest",
                 "enable.auto.commit", false,
+                "isolation.level", "read_committed",
                 "max.poll.records", 50,
                 "key.deserializer", StringDeserializer.class,
                 "value.deserializer", StringDeserializer.class));
@@ -57,8 +71,12 @@ public final class Fixed {
         while (true) {
             ConsumerRecords<String, String> records = consumer.poll(Duration.ofMillis(100));
             for (ConsumerRecord<String, String> record : records) {
+                Transfer transfer = parse(json, record);
+                if (transfer == null) {
+                    continue;
+                }
                 try (Connection db = pool.getConnection()) {
-                    apply(db, json.readValue(record.value(), Transfer.class));
+                    apply(db, transfer);
                     db.commit();
                 }
             }

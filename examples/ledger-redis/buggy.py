@@ -6,8 +6,9 @@ and the marker, the transfer is debited again.
 
 import json
 import os
+from typing import Any
 
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer, KafkaException, Message
 from redis import Redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
@@ -22,6 +23,16 @@ consumer = Consumer(
         "enable.auto.commit": False,
     }
 )
+
+
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        transfer = json.loads(message.value() or b"")
+        return {field: transfer[field] for field in ("id", "account", "amount")}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
 
 
 def debit(transfer_id: str, account: str, amount: int) -> None:
@@ -42,7 +53,8 @@ while True:
     for message in messages:
         if message.error():
             raise KafkaException(message.error())
-        transfer = json.loads(message.value() or b"")
+        if (transfer := parse(message)) is None:
+            continue
         debit(transfer["id"], transfer["account"], transfer["amount"])
     if messages:
         consumer.commit(asynchronous=False)

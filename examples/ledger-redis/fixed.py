@@ -5,8 +5,9 @@ Fix: one Lua script sets the marker and debits the transfer, and Redis runs it a
 
 import json
 import os
+from typing import Any
 
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer, KafkaException, Message
 from redis import Redis
 
 DEBIT = """
@@ -29,6 +30,16 @@ consumer = Consumer(
 )
 
 
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        transfer = json.loads(message.value() or b"")
+        return {field: transfer[field] for field in ("id", "account", "amount")}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
+
+
 def debit(transfer_id: str, account: str, amount: int) -> None:
     marker = f"processed:{transfer_id}"
     keys = [marker, f"balance:{account}", "journal"]
@@ -42,7 +53,8 @@ while True:
     for message in messages:
         if message.error():
             raise KafkaException(message.error())
-        transfer = json.loads(message.value() or b"")
+        if (transfer := parse(message)) is None:
+            continue
         debit(transfer["id"], transfer["account"], transfer["amount"])
     if messages:
         consumer.commit(asynchronous=False)

@@ -14,7 +14,8 @@ from rows import KINDS, RESULTS, ROOT, Json, ReportError, Row, read_result, upda
 
 FINDING_KEYS = ("kind", "cause", "explanation", "client", "faults", "reproduced", "reruns")
 # Each finding is replayed on Apache Kafka, where no time can be skipped.
-NO_LONG_WAITS = "--skip=stuck,long-faults"
+# Bad records and operations have a stage of their own.
+SEARCH_SKIPS = "--skip=stuck,long-faults,bad-records,operations"
 
 
 def log_directory(row: Row, name: str) -> Path:
@@ -64,7 +65,7 @@ class Stages:
     further_claims: Sequence[str]
 
     def search(self, row: Row) -> None:
-        arguments = [NO_LONG_WAITS, "--keep-going", "--", *row.command]
+        arguments = [SEARCH_SKIPS, "--keep-going", "--", *row.command]
         outcome = self._explore(row, "search", KINDS, arguments)
         kinds = {kind: outcomes.status(outcome, kind) for kind in KINDS}
         outcome["further"] += self._without_broker_faults(row, outcomes.findings(outcome))
@@ -87,7 +88,7 @@ class Stages:
     def change(self, row: Row) -> None:
         if not row.changed_command:
             return
-        arguments = [NO_LONG_WAITS, "--", *row.changed_command]
+        arguments = [SEARCH_SKIPS, "--", *row.changed_command]
         outcome = self._explore(row, "change", row.changed_claims, arguments)
         verdict = {key: outcome.get(key) for key in ("verdict", "kind", "cause")}
         with updating(row) as result:
@@ -129,7 +130,7 @@ class Stages:
         # A write that only the leader has acknowledged is not lost unless that broker fails.
         kinds = {it["kind"] for it in found if it["cause"] != "acks"}
         kinds -= {it["kind"] for it in found if not outcomes.needs_broker_fault(it)}
-        arguments = [NO_LONG_WAITS, "--skip", ",".join(outcomes.BROKER_FAULTS), "--", *row.command]
+        arguments = [SEARCH_SKIPS, "--skip", ",".join(outcomes.BROKER_FAULTS), "--", *row.command]
         return [self._explore(row, f"search-{kind}", [kind], arguments) for kind in sorted(kinds)]
 
     def _totals(self, row: Row, stage: str, outcome: Json) -> Json:

@@ -5,9 +5,10 @@ Fix: whichever event comes first creates the row.
 
 import json
 import os
+from typing import Any
 
 import psycopg
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer, KafkaException, Message
 
 db = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
 consumer = Consumer(
@@ -18,6 +19,16 @@ consumer = Consumer(
         "enable.auto.commit": False,
     }
 )
+
+
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        event = json.loads(message.value() or b"")
+        return {field: event[field] for field in ("id", "order")}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
 
 
 def store_order(order: str, event: str) -> None:
@@ -44,7 +55,8 @@ while True:
         continue
     if message.error():
         raise KafkaException(message.error())
-    event = json.loads(message.value() or b"")
+    if (event := parse(message)) is None:
+        continue
     if message.topic() == "orders":
         store_order(event["order"], event["id"])
     else:

@@ -40,12 +40,28 @@ async function charge(order) {
 }
 
 /**
+ * Returns nothing for a bad record, which must not block those after it.
+ * @param {import("kafkajs").KafkaMessage} message
+ * @returns {Order | undefined}
+ */
+function parse(message) {
+  try {
+    const { id, amount } = JSON.parse(String(message.value));
+    if (id === undefined) throw new Error("it has no ID");
+    return { id, amount };
+  } catch (error) {
+    console.warn(`skipped the record at offset ${message.offset}: ${error}`);
+    return undefined;
+  }
+}
+
+/**
  * @param {import("kafkajs").EachMessagePayload} payload
  * @returns {Promise<void>}
  */
 async function pay({ message }) {
-  /** @type {Order} */
-  const order = JSON.parse(String(message.value));
+  const order = parse(message);
+  if (!order) return;
   await charge(order);
   await db.query(MARK_PAID, [order.id, order.amount]);
 }

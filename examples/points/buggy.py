@@ -5,9 +5,10 @@ Bug: the total is read without a lock and written back, which can overwrite anot
 
 import json
 import os
+from typing import Any
 
 import psycopg
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer, KafkaException, Message
 
 db = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
 consumer = Consumer(
@@ -18,6 +19,16 @@ consumer = Consumer(
         "enable.auto.commit": False,
     }
 )
+
+
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        event = json.loads(message.value() or b"")
+        return {field: event[field] for field in ("id", "customer", "amount")}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
 
 
 def add(purchase: str, customer: str, amount: int) -> None:
@@ -38,6 +49,7 @@ while True:
         continue
     if message.error():
         raise KafkaException(message.error())
-    event = json.loads(message.value() or b"")
+    if (event := parse(message)) is None:
+        continue
     add(event["id"], event["customer"], event["amount"])
     consumer.commit(message=message, asynchronous=False)

@@ -9,6 +9,7 @@ import json
 import os
 import threading
 import time
+from typing import Any
 
 import psycopg
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer
@@ -20,6 +21,16 @@ STORE = """
     WHERE parcels.scan < excluded.scan
 """
 producer = Producer(SERVERS)
+
+
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        scan = json.loads(message.value() or b"")
+        return {field: scan[field] for field in ("parcel", "number", "status")}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
 
 
 def exit_on_error(error: KafkaError | None, _: Message) -> None:
@@ -39,9 +50,11 @@ def consume(topic: str, delay: float) -> None:
         if message.error():
             raise KafkaException(message.error())
         time.sleep(delay)
-        value = message.value() or b""
+        if (scan := parse(message)) is None:
+            continue
+        value = message.value()
         try:
-            db.execute(STORE, json.loads(value))
+            db.execute(STORE, scan)
         except (psycopg.errors.SerializationFailure, psycopg.errors.DeadlockDetected):
             producer.produce("scans-retry", value, message.key(), on_delivery=exit_on_error)
             producer.flush()

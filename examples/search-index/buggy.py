@@ -8,9 +8,10 @@ from __future__ import annotations
 import json
 import os
 import sys
+from typing import Any
 from urllib.request import Request, urlopen
 
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer, KafkaException, Message
 
 consumer = Consumer(
     {
@@ -20,6 +21,16 @@ consumer = Consumer(
         "enable.auto.commit": False,
     }
 )
+
+
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        product = json.loads(message.value() or b"")
+        return {field: product[field] for field in ("id", "amount")}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
 
 
 def bulk_request(products: list[dict[str, object]]) -> Request:
@@ -42,5 +53,6 @@ while True:
         if message.error():
             raise KafkaException(message.error())
     if messages:
-        index([json.loads(message.value() or b"") for message in messages])
+        if products := [product for message in messages if (product := parse(message))]:
+            index(products)
         consumer.commit(asynchronous=False)

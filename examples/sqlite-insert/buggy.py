@@ -7,8 +7,9 @@ import json
 import os
 import sqlite3
 import sys
+from typing import Any
 
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer, KafkaException, Message
 
 db = sqlite3.connect(sys.argv[1])
 db.execute("PRAGMA journal_mode = WAL")
@@ -22,13 +23,25 @@ consumer = Consumer(
     }
 )
 
+
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        order = json.loads(message.value() or b"")
+        return {field: order[field] for field in ("id", "amount")}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
+
+
 consumer.subscribe(["orders"])
 while True:
     orders = []
     for message in consumer.consume(100, timeout=0.1):
         if message.error():
             raise KafkaException(message.error())
-        orders.append(json.loads(message.value() or b""))
+        if order := parse(message):
+            orders.append(order)
     if orders:
         with db:
             db.executemany("INSERT INTO orders VALUES (:id, :amount)", orders)

@@ -24,6 +24,8 @@ public final class App {
 
         StreamsBuilder builder = new StreamsBuilder();
         builder.stream("orders", Consumed.with(Serdes.String(), Serdes.String()))
+                // A bad record must not block those after it.
+                .filter((key, order) -> order != null && order.length() <= 100_000)
                 .mapValues(order -> "{\"order\":" + order + "}")
                 .to("invoices", Produced.with(Serdes.String(), Serdes.String()));
 

@@ -23,6 +23,10 @@ public final class Fixed {
     private static volatile List<String> pending = List.of();
 
     private static void handle(String order) {
+        if (order == null || order.length() > 100_000) {
+            System.err.println("skipped a bad record");
+            return;
+        }
         // Stands in for a call to the carrier.
         LockSupport.parkNanos(ThreadLocalRandom.current().nextLong(10_000_000, 200_000_000));
         add("{\"order\":" + order + "}");
@@ -46,6 +50,7 @@ public final class Fixed {
                 "group.id", "quotes",
                 "auto.offset.reset", "earliest",
                 "enable.auto.commit", false,
+                "isolation.level", "read_committed",
                 "max.poll.records", 20,
                 "key.deserializer", StringDeserializer.class,
                 "value.deserializer", StringDeserializer.class));

@@ -10,6 +10,7 @@ import os
 import random
 import time
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer
 
@@ -27,6 +28,16 @@ consumer = Consumer(
 pending: list[str] = []
 
 
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        order = json.loads(message.value() or b"")
+        return {"id": order["id"]}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
+
+
 def on_delivery(error: KafkaError | None, _message: Message) -> None:
     if error:
         raise KafkaException(error)
@@ -36,7 +47,8 @@ def handle(message: Message) -> None:
     global pending
     if message.error():
         raise KafkaException(message.error())
-    order = json.loads(message.value() or b"")
+    if (order := parse(message)) is None:
+        return
     time.sleep(random.uniform(0.01, 0.2))  # Stands in for a call to the carrier.
     quotes = [*pending, json.dumps({"order": order["id"]})]
     print(f"{len(quotes)} quotes are pending", flush=True)

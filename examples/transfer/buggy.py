@@ -5,9 +5,10 @@ Bug: the two entries are committed separately. In between, a reader sees that mo
 
 import json
 import os
+from typing import Any
 
 import psycopg
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer, KafkaException, Message
 
 db = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
 consumer = Consumer(
@@ -18,6 +19,16 @@ consumer = Consumer(
         "enable.auto.commit": False,
     }
 )
+
+
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        request = json.loads(message.value() or b"")
+        return {field: request[field] for field in ("id", "amount")}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
 
 
 def book(transfer: str, amount: int) -> None:
@@ -34,6 +45,7 @@ while True:
         continue
     if message.error():
         raise KafkaException(message.error())
-    request = json.loads(message.value() or b"")
+    if (request := parse(message)) is None:
+        continue
     book(request["id"], request["amount"])
     consumer.commit(message=message, asynchronous=False)

@@ -5,9 +5,10 @@ Bug: it puts the kind into the key, so neither version finds the markers of the 
 
 import json
 import os
+from typing import Any
 
 import psycopg
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer, KafkaException, Message
 
 db = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
 consumer = Consumer(
@@ -18,6 +19,16 @@ consumer = Consumer(
         "enable.auto.commit": False,
     }
 )
+
+
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        order = json.loads(message.value() or b"")
+        return {field: order[field] for field in ("id", "amount")}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
 
 
 def pay(order: str, amount: int) -> None:
@@ -36,6 +47,7 @@ while True:
         continue
     if message.error():
         raise KafkaException(message.error())
-    order = json.loads(message.value() or b"")
+    if (order := parse(message)) is None:
+        continue
     pay(order["id"], order["amount"])
     consumer.commit(message=message, asynchronous=False)

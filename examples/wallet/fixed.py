@@ -5,9 +5,10 @@ Fix: FOR UPDATE makes the second instance wait, so it sees the new balance.
 
 import json
 import os
+from typing import Any
 
 import psycopg
-from confluent_kafka import Consumer, KafkaException
+from confluent_kafka import Consumer, KafkaException, Message
 
 db = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
 consumer = Consumer(
@@ -18,6 +19,16 @@ consumer = Consumer(
         "enable.auto.commit": False,
     }
 )
+
+
+def parse(message: Message) -> dict[str, Any] | None:
+    """Returns None for a bad record, which must not block those after it."""
+    try:
+        request = json.loads(message.value() or b"")
+        return {field: request[field] for field in ("id", "account", "amount")}
+    except (ValueError, KeyError, TypeError) as error:
+        print(f"skipped the record at offset {message.offset()}: {error!r}")
+        return None
 
 
 def withdraw(request_id: str, account: str, amount: int) -> None:
@@ -42,6 +53,7 @@ while True:
         continue
     if message.error():
         raise KafkaException(message.error())
-    request = json.loads(message.value() or b"")
+    if (request := parse(message)) is None:
+        continue
     withdraw(request["id"], request["account"], request["amount"])
     consumer.commit(message=message, asynchronous=False)

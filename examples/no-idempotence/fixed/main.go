@@ -18,6 +18,7 @@ func main() {
 		kgo.SeedBrokers(strings.Split(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), ",")...),
 		kgo.ConsumerGroup("notifier"),
 		kgo.ConsumeTopics("alerts"),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.DisableAutoCommit(),
 		// An expired member must not rejoin between a poll and its commit, so that commit fails.
 		kgo.BlockRebalanceOnPoll(),
@@ -35,6 +36,10 @@ func main() {
 
 		var notifications []*kgo.Record
 		for _, alert := range alerts {
+			if len(alert.Value) > 100_000 {
+				log.Printf("skipped the record at offset %d", alert.Offset)
+				continue
+			}
 			notifications = append(notifications, kgo.KeySliceRecord(alert.Key, alert.Value))
 		}
 		check(client.ProduceSync(ctx, notifications...).FirstErr())

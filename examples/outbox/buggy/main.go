@@ -25,7 +25,12 @@ func (s service) placeOrder(ctx context.Context, checkout *kgo.Record) {
 		ID     string `json:"id"`
 		Amount int64  `json:"amount"`
 	}
-	check(json.Unmarshal(checkout.Value, &order))
+	if err := json.Unmarshal(checkout.Value, &order); err != nil || order.ID == "" {
+		log.Printf("skipped the record at offset %d", checkout.Offset)
+		return
+	}
+	value, err := json.Marshal(order)
+	check(err)
 	tx, err := s.db.Begin(ctx)
 	check(err)
 	result, err := tx.Exec(ctx,
@@ -33,7 +38,7 @@ func (s service) placeOrder(ctx context.Context, checkout *kgo.Record) {
 	check(err)
 	check(tx.Commit(ctx))
 	if result.RowsAffected() > 0 {
-		event := kgo.KeySliceRecord(checkout.Key, checkout.Value)
+		event := kgo.KeySliceRecord(checkout.Key, value)
 		check(s.kafka.ProduceSync(ctx, event).FirstErr())
 	}
 }
@@ -46,6 +51,7 @@ func main() {
 		kgo.SeedBrokers(strings.Split(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), ",")...),
 		kgo.ConsumerGroup("orders"),
 		kgo.ConsumeTopics("checkouts"),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.DisableAutoCommit(),
 		kgo.DefaultProduceTopic("order-events"),
 	)

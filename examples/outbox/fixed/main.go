@@ -26,7 +26,12 @@ func (s service) placeOrder(ctx context.Context, checkout *kgo.Record) {
 		ID     string `json:"id"`
 		Amount int64  `json:"amount"`
 	}
-	check(json.Unmarshal(checkout.Value, &order))
+	if err := json.Unmarshal(checkout.Value, &order); err != nil || order.ID == "" {
+		log.Printf("skipped the record at offset %d", checkout.Offset)
+		return
+	}
+	value, err := json.Marshal(order)
+	check(err)
 	tx, err := s.db.Begin(ctx)
 	check(err)
 	result, err := tx.Exec(ctx,
@@ -34,7 +39,7 @@ func (s service) placeOrder(ctx context.Context, checkout *kgo.Record) {
 	check(err)
 	if result.RowsAffected() > 0 {
 		_, err = tx.Exec(ctx, "INSERT INTO outbox (key, value) VALUES ($1, $2)",
-			string(checkout.Key), string(checkout.Value))
+			string(checkout.Key), string(value))
 		check(err)
 	}
 	check(tx.Commit(ctx))
@@ -73,6 +78,7 @@ func main() {
 		kgo.SeedBrokers(strings.Split(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), ",")...),
 		kgo.ConsumerGroup("orders"),
 		kgo.ConsumeTopics("checkouts"),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.DisableAutoCommit(),
 		kgo.DefaultProduceTopic("order-events"),
 		// A retry waits for new metadata, which by default stalls the relay for up to 5 s.

@@ -19,6 +19,10 @@ import (
 var pending []*kgo.Record
 
 func handle(order *kgo.Record) {
+	if len(order.Value) > 100_000 {
+		log.Printf("skipped the record at offset %d", order.Offset)
+		return
+	}
 	time.Sleep(rand.N(200 * time.Millisecond)) // Stands in for a call to the carrier.
 	quote := fmt.Appendf(nil, `{"order":%s}`, order.Value)
 	quotes := append(pending, kgo.KeySliceRecord(order.Key, quote))
@@ -31,6 +35,7 @@ func main() {
 		kgo.SeedBrokers(strings.Split(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), ",")...),
 		kgo.ConsumerGroup("quotes"),
 		kgo.ConsumeTopics("orders"),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.DisableAutoCommit(),
 		kgo.DefaultProduceTopic("quotes"),
 	)

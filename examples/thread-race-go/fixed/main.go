@@ -20,6 +20,10 @@ var pending []*kgo.Record
 var lock sync.Mutex
 
 func handle(order *kgo.Record) {
+	if len(order.Value) > 100_000 {
+		log.Printf("skipped the record at offset %d", order.Offset)
+		return
+	}
 	time.Sleep(rand.N(200 * time.Millisecond)) // Stands in for a call to the carrier.
 	lock.Lock()
 	defer lock.Unlock()
@@ -34,6 +38,7 @@ func main() {
 		kgo.SeedBrokers(strings.Split(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), ",")...),
 		kgo.ConsumerGroup("quotes"),
 		kgo.ConsumeTopics("orders"),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.DisableAutoCommit(),
 		kgo.DefaultProduceTopic("quotes"),
 	)

@@ -32,9 +32,7 @@ func (p pool) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerG
 		marked.Add(1)
 		last = marked
 		workers.Go(func() {
-			_, _, err := p.producer.SendMessage(&sarama.ProducerMessage{
-				Topic: "thumbnails", Value: render(message.Value)})
-			check(err)
+			p.publish(message)
 			<-slots
 			previous.Wait()
 			s.MarkMessage(message, "")
@@ -45,19 +43,26 @@ func (p pool) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerG
 	return nil
 }
 
-// render returns the record that describes the thumbnail of an upload.
-func render(value []byte) sarama.Encoder {
+// publish renders the thumbnail of an upload, and describes it in a record. It skips a bad record.
+func (p pool) publish(message *sarama.ConsumerMessage) {
 	var upload struct{ ID string }
-	check(json.Unmarshal(value, &upload))
+	if err := json.Unmarshal(message.Value, &upload); err != nil || upload.ID == "" {
+		log.Printf("skipped the record at offset %d", message.Offset)
+		return
+	}
 	time.Sleep(rand.N(100 * time.Millisecond)) // Stands in for rendering.
-	return sarama.StringEncoder(fmt.Sprintf(`{"upload":%q,"width":128}`, upload.ID))
+	value := sarama.StringEncoder(fmt.Sprintf(`{"upload":%q,"width":128}`, upload.ID))
+	_, _, err := p.producer.SendMessage(&sarama.ProducerMessage{Topic: "thumbnails", Value: value})
+	check(err)
 }
+
 
 func main() {
 	brokers := strings.Split(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), ",")
 	config := sarama.NewConfig()
 	config.Producer.RequiredAcks = sarama.WaitForAll
 	config.Producer.Return.Successes = true
+	config.Consumer.IsolationLevel = sarama.ReadCommitted
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
 	config.Consumer.Offsets.AutoCommit.Interval = 250 * time.Millisecond
 	producer, err := sarama.NewSyncProducer(brokers, config)

@@ -26,6 +26,9 @@ public class App {
 
     @KafkaListener(topics = "orders")
     void bill(ConsumerRecord<String, GenericRecord> order) {
+        if (order.value() == null) {
+            return;
+        }
         var invoice = new GenericRecordBuilder(INVOICE)
                 .set("order", order.value().get("id"))
                 .set("total", order.value().get("amount"))

@@ -1,5 +1,6 @@
 package payments;
 
+import java.util.Objects;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.kafka.annotation.KafkaListener;
 import org.springframework.stereotype.Component;
@@ -7,7 +8,11 @@ import org.springframework.stereotype.Component;
 /** Stores a payment for each order. */
 @Component
 class OrderListener {
-    record Order(String id, long amount) {}
+    record Order(String id, long amount) {
+        Order {
+            Objects.requireNonNull(id);
+        }
+    }
 
     private final JdbcTemplate database;
 

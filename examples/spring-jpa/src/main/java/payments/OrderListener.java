@@ -1,12 +1,17 @@
 package payments;
 
+import java.util.Objects;
 import org.springframework.kafka.annotation.KafkaListener;
 import org.springframework.stereotype.Component;
 
 /** Saves a payment for each order. Spring's default error handler skips an order that fails. */
 @Component
 class OrderListener {
-    record Order(String id, long amount) {}
+    record Order(String id, long amount) {
+        Order {
+            Objects.requireNonNull(id);
+        }
+    }
 
     private final Payments payments;
 
