@@ -519,7 +519,7 @@ fn only_command_lines_and_drivers_read_the_environment() {
 /// The crates with I/O that `seedlog-sim-judge` depends on, and what it may import from each. These
 /// items are data and pure functions.
 const PURE_IMPORTS: &[&str] = &[
-    "std::{borrow, cell, cmp, collections, fmt, hash, iter, mem, num, ops, ptr::eq, slice}",
+    "std::{borrow, cell, cmp, collections, fmt, hash, iter, mem, num, ops, ptr::eq, slice, str}",
     "std::{net::{IpAddr, SocketAddr}, path::PathBuf, sync::Arc, time::{Duration, UNIX_EPOCH}}",
     "clap::ValueEnum",
     "seedlog_schemas::decode_protobuf",

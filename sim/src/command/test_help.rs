@@ -24,9 +24,9 @@ Usage: sim test [OPTIONS] -- COMMAND   Test a command, such as python billing.py
   --env NAME=VALUE   Set a variable, such as 'BROKERS={bootstrap}'
   --postgres [FILE]  Give it a database; or --mysql, --mongodb, --redis, --s3
   --http NAME        Give it a stub of an API, at the URL {NAME}
-  --claim CLAIMS     What must hold, as in lost=0,duplicated=0 [default: lost=0]
+  --claim CLAIMS     What must hold, as in lost=0,reordered=0 [default: no harm]
   --budget TIME      How long to search, or `full` for all faults [default: 2m]
-  --faults CLASSES   The faults to test, such as deploys,crashes or all
+  --faults CLASSES   The faults to test, such as deploys,crashes [default: all]
   --replay FILE      Repeat a saved failure; with --debug, in your debugger
 
 See sim test --help for reports and other options, and sim describe for causes.
@@ -86,6 +86,10 @@ const GROUPS: &[Group] = &[
         options: "postgres mysql mongodb redis s3 http",
     },
     Group { heading: "State what must hold", options: "claim output output-file check reset" },
+    Group {
+        heading: "State what is intended",
+        options: "filtered diverted allow-duplicates identical-outputs",
+    },
     Group {
         heading: "Choose the faults",
         options: "budget faults skip keep-going upgrade grace-period seed",

@@ -17,6 +17,8 @@ mod findings;
 #[cfg(target_os = "linux")]
 mod fixtures;
 #[cfg(target_os = "linux")]
+mod harm;
+#[cfg(target_os = "linux")]
 mod init;
 #[cfg(target_os = "linux")]
 mod isolation;
@@ -209,11 +211,11 @@ fn reports_have_no_secrets_and_no_characters_that_xml_forbids() {
 }
 
 #[test]
-fn classes_are_chosen_only_with_faults_and_only_for_a_search() {
+fn classes_need_their_exact_names_and_are_only_for_a_search() {
     let directory = directory("classes");
     for (options, expected) in [
         ("--faults load,deploy", "did you mean \"deploys\""),
-        ("--skip load", "name the other classes with --faults"),
+        ("--skip bad-record", "did you mean \"bad-records\""),
         ("--faults load --replay a.toml", "cannot be used with"),
     ] {
         let args: Vec<&str> = options.split(' ').chain(["--", "true"]).collect();

@@ -94,7 +94,7 @@ fn a_jar_whose_outputs_depend_on_its_launcher_keeps_the_plain_command_in_its_rep
 }
 
 /// Interrupts a search after its first trial, and runs the command that it prints.
-fn resume(directory: &Path, classes: &str) -> (Option<i32>, String) {
+fn resume(directory: &Path, classes: &str, meanwhile: impl FnOnce()) -> (Option<i32>, String) {
     let options = ["test.toml", "--faults", classes, "--budget", "essential", "--jobs", "1", "-v"];
     let mut search = sim(directory).arg("test").args(options).spawn().expect("sim starts");
     let mut progress = BufReader::new(search.stderr.take().expect("it is a pipe")).lines();
@@ -103,18 +103,27 @@ fn resume(directory: &Path, classes: &str) -> (Option<i32>, String) {
     let command = output.lines().find_map(|line| line.strip_prefix("resume:")).expect("a row");
     let words = Vec::from_iter(command.split_whitespace().skip(1).map(|it| it.trim_matches('\'')));
     assert_eq!(words[3..], options);
+    meanwhile();
     run(directory, &words)
 }
 
 #[test]
 fn an_interrupted_search_prints_the_command_that_continues_it() {
     let Some(directory) = &project("resume", "exits") else { return };
-    expect(resume(directory, "errors"), 0, "before --resume");
+    expect(resume(directory, "errors", || {}), 0, "before --resume");
+}
+
+#[test]
+fn a_search_starts_again_if_a_file_of_the_application_has_changed() {
+    let Some(directory) = &project("resume-changed", "exits") else { return };
+    let edit = || fs::write(directory.join("rates.txt"), "1.19").expect("the file is writable");
+    let output = expect(resume(directory, "deploys", edit), 0, "the search starts again");
+    assert!(!output.contains("before --resume"), "{output}");
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_class_without_faults_keeps_a_continued_search_from_holding() {
     let Some(directory) = &project("resume-races", "exits") else { return };
-    expect(resume(directory, "errors,races"), 3, "races");
+    expect(resume(directory, "errors,races", || {}), 3, "races");
 }

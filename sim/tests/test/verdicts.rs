@@ -62,6 +62,12 @@ fn the_shards_of_a_search_hold_only_together() {
     expect(run(&directory, &["merge", "1.json", "2.json", "cut.json"]), 2, "cut.json:1");
     let result = run(&directory, &["merge", "1.json", "1.json"]);
     assert!(expect(result, 3, "lack the result of shard 2/2").contains("describe missing-shard"));
+    // The first shard now has other code than the second.
+    fs::write(directory.join("module.sh"), "true").expect("the file is writable");
+    let args = Vec::from_iter(options.split(' ').chain(["1/2", "--", "sh", "billing"]));
+    let output = start(&directory, &args).wait_with_output().expect("sim exits");
+    fs::write(directory.join("1.json"), output.stdout).expect("the file is writable");
+    expect(run(&directory, &["merge", "2.json", "1.json"]), 2, "comes from a different build");
 }
 
 #[test]
@@ -106,7 +112,10 @@ fn a_failed_check_differs_from_one_that_cannot_run() {
 fn a_file_with_tokens_is_an_output_unless_it_is_waived() {
     let directory = project("files");
     let mode = ["appends", "{dir}/ledger"];
-    expect(test_one_kill(&directory, &["--output-file", mode[1]], &mode), 0, "as the sink");
+    let sink = ["--output-file", mode[1]];
+    expect(test_one_kill(&directory, &sink, &mode), 1, "--allow-duplicates sink");
+    let log = [&sink[..], &["--allow-duplicates", "sink"]].concat();
+    expect(test_one_kill(&directory, &log, &mode), 0, "as the sink");
     let wrong = ["--output-file", "{dir}/ledger#orders"];
     expect(test_one_kill(&directory, &wrong, &mode), 3, "check output-file");
     expect(test_one_kill(&directory, &[], &mode), 3, "--ignore-file");

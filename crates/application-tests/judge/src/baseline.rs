@@ -14,6 +14,7 @@ use seedlog::collections::CollectTree as _;
 use seedlog::time::Instant;
 
 use crate::content::{Content, number};
+use crate::copies;
 use crate::fields::{Field, field_name, is_status, without_indexes};
 use crate::history::{CommitIndex, Destination, History, Name, Trace};
 use crate::inventory::Inventory;
@@ -156,6 +157,8 @@ pub struct Baseline {
     pub inventory: Inventory,
     /// The outputs of each of the user's inputs, in all destinations.
     expected: Vec<BTreeMap<Destination, Outputs>>,
+    /// The tables without tokens that get the same row for every input, apart from its ID.
+    pub equal_rows: BTreeSet<Destination>,
     /// Whether an input gives the same outputs when it is repeated with a new token.
     pub can_repeat: bool,
     /// Whether the application keeps the last outputs until more inputs arrive.
@@ -297,7 +300,19 @@ impl Baseline {
             return Err(Unrepeatable::CannotFlush);
         }
 
-        let expected = expected_outputs(&other, runs, &model);
+        let mut expected = expected_outputs(&other, runs, &model);
+        let doubted = Vec::from_iter(judged.iter().filter(|it| copies::is_doubted(&scope, it)));
+        for (input, outputs) in expected.iter_mut().enumerate() {
+            for destination in doubted.iter().filter(|it| scope.forbids_duplicates_in(it)) {
+                let copies = runs.map(|run| copies::count(run, input, destination));
+                if let Some(outputs) = outputs.get_mut(destination) {
+                    outputs.count -= copies[0].min(copies[1]).min(outputs.count - 1);
+                    outputs.distinct = outputs.distinct.min(outputs.count);
+                }
+            }
+        }
+        let equal_rows = doubted.into_iter().filter(|it| copies::has_equal_rows(runs[1], it));
+        let equal_rows = equal_rows.cloned().collect_tree();
         let groups: [BTreeSet<Name>; 2] =
             runs.map(|run| run.offsets.keys().map(|reader| reader.group.clone()).collect_tree());
         let mut history = runs[1].clone();
@@ -315,6 +330,7 @@ impl Baseline {
             scope,
             inventory: Inventory::default(),
             expected,
+            equal_rows,
             can_repeat,
             buffers,
             loses_without_faults,
@@ -393,6 +409,11 @@ impl Baseline {
             .filter_map(|outputs| outputs.get(destination))
             .map(|outputs| outputs.count)
             .sum()
+    }
+
+    pub fn has_identical_outputs(&self, input: usize, destination: &Destination) -> bool {
+        copies::is_doubted(&self.scope, destination)
+            && copies::count(&self.history, input % self.count(), destination) > 0
     }
 
     /// Returns whether a destination gets records, and none of them has a token.

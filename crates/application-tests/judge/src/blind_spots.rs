@@ -6,11 +6,15 @@ use seedlog::collections::CollectTree as _;
 use seedlog_catalog::text::shell_word;
 
 use crate::baseline::Baseline;
-use crate::call::CallError;
+use crate::call::{Call, CallError};
 use crate::claim::{Claim, Kind, highest_bound};
 use crate::fault_free::end_of_outputs;
 use crate::history::{Destination, DirectServer, StepResult};
+use crate::intent::{InputSet, Proposal};
+use crate::invariant::Condition;
 use crate::outcome::destinations_of;
+use crate::scope::Scope;
+use crate::tokens::token;
 use crate::undecided::{ReasonId, UndecidedReason};
 use crate::untested::mistakes;
 use crate::verdict::{is_unordered, ordered_tables};
@@ -28,6 +32,8 @@ pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<UndecidedReason
     if !baseline.can_repeat && !baseline.history.is_fixed && Kind::Lost.bound(claims).is_some() {
         all.extend(end_of_outputs(&baseline.history, baseline.count()));
     }
+    all.extend(undeclared_filter(baseline));
+    all.extend(invisible_progress(baseline));
     all.extend(unjudged_order(baseline, claims));
     if Kind::Changed.bound(claims).is_some() {
         let reasons = baseline.content.blind_spots().into_iter();
@@ -43,6 +49,69 @@ pub fn blind_spots(baseline: &Baseline, claims: &[Claim]) -> Vec<UndecidedReason
         )));
     }
     all
+}
+
+/// Returns whether an input has left any trace without faults that the user has not waived.
+fn has_any_result(baseline: &Baseline, input: usize) -> bool {
+    let Baseline { history, scope, .. } = baseline;
+    let is_work = |call: &Call| {
+        let table = Destination::Table(call.operation.object.clone());
+        call.has_effect()
+            && !scope.waives_output(&table)
+            && !scope.waives_output(&Destination::Route(call.operation.clone()))
+    };
+    baseline.has_output(input)
+        // Its sender knows that it has failed.
+        || history.inputs()[input].failure().is_some()
+        || baseline.expected(input).keys().any(|other| {
+            !scope.waives_output(other) && !baseline.steps.contains(other)
+        })
+        || history.calls_of(input).any(is_work)
+}
+
+/// Returns the inputs that have no result without faults, if others have. Only the user knows
+/// whether that is a filter or a bug.
+pub fn dropped_inputs(baseline: &Baseline) -> InputSet {
+    let history = &baseline.history;
+    let dropped = (0..baseline.count()).filter(|input| {
+        let mut entity = history.entity_of(*input);
+        entity.start == *input && !entity.any(|step| has_any_result(baseline, step))
+    });
+    InputSet(dropped.filter(|_| !baseline.is_check_only()).collect_tree())
+}
+
+pub fn undeclared_filter(baseline: &Baseline) -> Option<UndecidedReason> {
+    let Scope { intent, .. } = &baseline.scope;
+    let dropped = dropped_inputs(baseline);
+    let first = *dropped.0.difference(&intent.filtered.0).next()?;
+    let reason = ReasonId::NoOutput.with(format!(
+        "without faults, {} of {} inputs have no output, such as number {} with the token {}; they \
+         are lost, unless the service filters them; {}",
+        dropped.0.len(),
+        baseline.count(),
+        first + 1,
+        token(first),
+        Proposal::new("it does", "filtered", &dropped)
+    ));
+    (intent.doubts_normal_runs && baseline.scope.claims(Kind::Lost)).then_some(reason)
+}
+
+/// Returns a reason if an application that has stopped working would look like one that is done.
+fn invisible_progress(baseline: &Baseline) -> Option<UndecidedReason> {
+    let Baseline { history, scope, .. } = baseline;
+    let mut invariants = scope.invariants.iter();
+    let has_final_state = scope.has_check()
+        || scope.claims(Kind::Changed)
+        || invariants.any(|invariant| invariant.condition == Condition::NeverAtRest);
+    let is_consumer = history.inputs().iter().all(|trace| trace.submission.is_none());
+    let is_invisible =
+        baseline.is_check_only() && is_consumer && history.commits.is_empty() && !has_final_state;
+    (is_invisible && scope.intent.doubts_normal_runs).then(|| {
+        ReasonId::NoToken.with(
+            "the application neither commits nor writes a token, so a hang would not be seen; put \
+             {token} in a field that reaches an output, or add a never-at-rest invariant",
+        )
+    })
 }
 
 /// Returns the mistakes in the steps and the invariants, which no fault can make up for.

@@ -24,7 +24,9 @@ use crate::review::Review;
 pub use crate::review::round_at;
 use crate::trial::{End, Finished, Job, Miss, Round, State};
 use crate::undecided::{ReasonId, UndecidedReason};
-use crate::verdict::{Delivery, Judgment, Problem, Reason, diversions, extra_tables};
+use crate::verdict::{
+    Delivery, Judgment, Problem, Reason, diversions, extra_tables, reported_failure,
+};
 
 /// How often a case is tried until it has its effect.
 const ESSENTIAL_ATTEMPTS: u32 = 3;
@@ -512,6 +514,8 @@ impl Coverage {
             let topics = diversions(baseline, &trial.history, input)
                 .map(|record| record.partition.topic.to_string());
             let tables = extra_tables(baseline, &trial.history, input);
+            let value = reported_failure(baseline, &trial.history, input);
+            self.diverted_to.extend(value.map(ToString::to_string));
             self.diverted_to
                 .extend(topics.chain(tables.map(|table| TableName::parse(table).to_string())));
         }

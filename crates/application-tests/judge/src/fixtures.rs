@@ -88,6 +88,7 @@ impl Builder {
     pub fn finish(&self, job: Job) -> Finished {
         let settled = self.history.inputs().len();
         let round = Round {
+            first_late_input: None,
             fired: job.case.faults.clone(),
             job,
             started_at: Instant::ZERO,
@@ -465,7 +466,14 @@ pub fn adder() -> Baseline {
 /// Returns the scope of a plan with the default options.
 pub fn plan_scope() -> Scope {
     Scope {
-        classes: Class::DEFAULT.into(),
+        classes: vec![
+            Class::Load,
+            Class::Deploys,
+            Class::Races,
+            Class::Crashes,
+            Class::Errors,
+            Class::Outages,
+        ],
         is_replicated: true,
         has_fixed_port: false,
         upgraded: Vec::new(),

@@ -16,6 +16,7 @@
 //!   the inputs. [`coverage`] keeps the result of each fault.
 //! - **The result.** [`verdict`] classifies each input, [`content`] compares the fields of outputs,
 //!   and [`diagnosis`] explains the violation of a [`claim`]. A [`review`] has these for a trial.
+//!   [`intent`] has the default claims, and [`health`] the symptoms that have harmed no input.
 //! - **The limits.** [`inventory`] accounts for every write, and [`blind_spots`] for every claim.
 //!   Both make a test [`undecided`] if the verdict could miss a violation.
 //! - **The [`conclusion`].** It alone can construct a pass.
@@ -30,6 +31,7 @@ pub mod claim;
 pub mod clock;
 pub mod conclusion;
 pub mod content;
+mod copies;
 pub mod coverage;
 pub mod diagnosis;
 pub mod digest;
@@ -41,8 +43,10 @@ pub mod fault_free;
 pub mod fields;
 #[cfg(any(test, feature = "fixtures"))]
 pub mod fixtures;
+pub mod health;
 pub mod history;
 pub mod instance;
+pub mod intent;
 pub mod invariant;
 pub mod inventory;
 pub mod model;
@@ -50,6 +54,7 @@ pub mod outcome;
 pub mod overwrites;
 pub mod pace;
 pub mod plan;
+pub mod proposal;
 pub mod reactions;
 pub mod recovery;
 pub mod review;

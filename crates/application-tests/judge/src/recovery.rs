@@ -21,6 +21,12 @@ const MAX_BACKOFF: Duration = Duration::from_mins(5);
 /// A shorter recovery is never pointed out.
 const MIN_SLOW_TIME: Duration = Duration::from_secs(30);
 
+/// The default claims forbid a recovery that takes this much longer than explained.
+const MIN_STALL: Duration = Duration::from_mins(2);
+/// The longest time in which a client notices a new partition by default. Most need five minutes.
+/// Sarama refreshes its metadata every ten, and compares the partitions as often.
+const METADATA_AGE: Duration = Duration::from_mins(20);
+
 /// The recovery in one round.
 #[derive(Clone, Debug)]
 pub struct RecoveryTime {
@@ -50,6 +56,8 @@ fn time_after_fault(history: &History, event: &Event, fault: &Fault) -> Duration
         time_until_expiry(history, event)
     } else if fault.action == Action::Terminate {
         fault.grace().unwrap_or(DEPLOY_GRACE)
+    } else if fault.action == Action::AddPartitions {
+        METADATA_AGE
     } else if fault.action.moves_leaders() {
         ELECTION_TIME
     } else if fault.is_outage() || fault.attempts.is_some() {
@@ -91,6 +99,11 @@ impl RecoveryTime {
     /// Returns whether it took much longer than explained.
     pub fn is_slow(&self) -> bool {
         self.time >= MIN_SLOW_TIME && self.time > self.explained * 2
+    }
+
+    /// Returns whether minutes of it have no explanation.
+    pub fn is_stall(&self) -> bool {
+        self.is_slow() && self.time >= self.explained + MIN_STALL
     }
 
     pub fn describe_explained(&self) -> String {

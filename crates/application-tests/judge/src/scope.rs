@@ -10,7 +10,9 @@ use serde::{Deserialize, Serialize};
 use crate::call::TableName;
 use crate::claim::{Claim, Kind};
 use crate::history::{Destination, Name};
+use crate::intent::Intent;
 use crate::invariant::{Condition, Invariant};
+use crate::rules::Rule;
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Scope {
@@ -41,6 +43,8 @@ pub struct Scope {
     /// The bound of the claim `recovery`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_recovery: Option<Duration>,
+    #[serde(default)]
+    pub intent: Intent,
 }
 
 /// The values of the `--ignore-*` options.
@@ -66,6 +70,22 @@ impl Scope {
         kind.bound(&self.claims).is_some()
     }
 
+    /// Returns whether an input must not reach a destination more often than without faults.
+    pub fn forbids_duplicates_in(&self, destination: &Destination) -> bool {
+        self.claims(Kind::Duplicated) || self.is_repetition_harmful(destination)
+    }
+
+    /// Returns whether the default claims forbid it. Duplicates in a topic are at-least-once
+    /// delivery, and so are those in an outbox or a queue, which are only passed on.
+    pub fn is_repetition_harmful(&self, destination: &Destination) -> bool {
+        let is_outbox = (destination.table())
+            .is_some_and(|table| Rule::OutboxName.matches(TableName::parse(table).local));
+        self.intent.forbids_harm
+            && destination.topic().is_none()
+            && !is_outbox
+            && !destination.is_among(&self.intent.allowed_duplicates)
+    }
+
     /// Returns whether any invariant can be violated.
     pub fn has_invariants(&self) -> bool {
         self.invariants.iter().any(|invariant| invariant.condition != Condition::Sometimes)
@@ -83,15 +103,7 @@ impl Scope {
 
     /// Returns the index of the `one-of` group that names a destination.
     pub fn group_of(&self, destination: &Destination) -> Option<usize> {
-        self.one_of.iter().position(|names| match destination {
-            Destination::Topic(topic) => names.iter().any(|name| **name == **topic),
-            Destination::Table(table) => TableName::parse(table).is_among(names),
-            Destination::Route(route) => {
-                names.contains(&route.to_string())
-                    || names.contains(&format!("{} {route}", route.dependency))
-            }
-            Destination::Sink => false,
-        })
+        self.one_of.iter().position(|names| destination.is_among(names))
     }
 
     pub fn has_check(&self) -> bool {
@@ -151,6 +163,10 @@ impl Display for Subject {
 }
 
 impl Subject {
+    pub const fn destination(&self) -> Option<&Destination> {
+        if let Subject::Output(destination) = self { Some(destination) } else { None }
+    }
+
     /// Returns the option that waives it, as it is written in a shell.
     pub fn waiver(&self) -> String {
         let option = |name: &str, value: &str| format!("--ignore-{name} {}", shell_word(value));

@@ -51,6 +51,9 @@ pub struct Round {
     pub was_restarted: bool,
     /// The time from the end of its last fault until the application had caught up by itself.
     pub recovery: Option<Duration>,
+    /// The first of the inputs that were written minutes later, because the last ones had failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_late_input: Option<usize>,
 }
 
 impl Round {

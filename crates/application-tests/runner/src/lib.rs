@@ -24,6 +24,7 @@ mod dependency;
 mod discovery;
 mod doctor;
 mod files;
+mod fingerprint;
 mod inputs;
 mod logged_error;
 mod network;
@@ -47,9 +48,9 @@ mod trial;
 use seedlog_sim_judge::fixtures;
 use seedlog_sim_judge::{
     baseline, blind_spots, call, claim, clock, conclusion, coverage, diagnosis, digest, event,
-    expiry, extra_success, fault, fault_free, history, instance, invariant, inventory, model, pace,
-    plan, reactions, recovery, review, rules, scope, text, transcript, undecided, unsatisfied,
-    untested, verdict,
+    expiry, extra_success, fault, fault_free, health, history, instance, intent, invariant,
+    inventory, model, pace, plan, proposal, reactions, recovery, review, rules, scope, text,
+    transcript, undecided, unsatisfied, untested, verdict,
 };
 
 pub use clock::ClockKind;

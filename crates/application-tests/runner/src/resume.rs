@@ -19,7 +19,7 @@ const MAX_CASES: usize = 100_000;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Resume {
-    /// The digest of the options and the plan.
+    /// The digest of the options and the plan. The printed value also covers the files.
     plan: u32,
     /// The number of searches so far. Each draws other chains.
     pub(crate) searches: u16,
@@ -45,6 +45,16 @@ impl Resume {
         let cases = serde_json::to_string(cases).expect("a case is serializable");
         let digest = FxBuildHasher.hash_one((test, cases)) >> 32;
         Resume { plan: digest.try_into().expect("it has 32 bits"), ..Resume::default() }
+    }
+
+    /// Adds the hash of the application's files, which takes too long for every search.
+    pub(crate) fn for_files(self, files: u64) -> Resume {
+        let digest = FxBuildHasher.hash_one((self.plan, files)) >> 32;
+        Resume { plan: digest.try_into().expect("it has 32 bits"), ..self }
+    }
+
+    pub(crate) fn with_plan_of(self, other: &Resume) -> Resume {
+        Resume { plan: other.plan, ..self }
     }
 
     pub(crate) const fn has_same_plan(&self, other: &Resume) -> bool {

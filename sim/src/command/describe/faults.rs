@@ -45,16 +45,13 @@ fn class_entry(class: Class) -> Entry {
         Class::BadRecords => "Malformed, empty, null and very large records among good ones.",
         Class::Operations => "Added partitions, expired offsets, retention and unusual producers.",
     };
-    let details = if Class::DEFAULT.contains(&class) {
-        "This class runs by default."
-    } else {
-        "This class runs only if you choose it, because the right behavior depends on your policy."
-    };
     Entry {
         id: class.name(),
         summary: summary.into(),
-        details: details.into(),
-        advice: format!("To test only this class, pass `--faults {}`.", class.name()),
+        advice: format!(
+            "To test only this class, pass `--faults {0}`. To leave it out, pass `--skip {0}`.",
+            class.name()
+        ),
         ..Entry::default()
     }
 }

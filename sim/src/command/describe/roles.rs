@@ -37,6 +37,7 @@ roles! {
 
     "Tables, collections and keys",
     "If a table should not be judged, pass `--ignore-table`." {
+        OutboxName: "A table is an outbox or a queue, by its name.";
         KeepsTokens: "A table is an output.";
         DeletedRows: "A table is emptied again.";
         SharedRows: "A table holds state.";

@@ -80,7 +80,7 @@ fn write_options(draft: &mut Draft, options: &Options) {
 
 fn new_draft(options: &Options) -> Draft {
     let mut draft = Draft::default();
-    draft.notes.push("`sim test` runs this file, and checks that no input is lost.".into());
+    draft.notes.push("`sim test` runs this file, and checks that no fault harms an input.".into());
     draft.test.set_list("command", &options.command);
     let count = draft.test.set("count", u32::try_from(COUNT).unwrap_or(u32::MAX));
     count.comment(

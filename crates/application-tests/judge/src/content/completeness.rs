@@ -211,6 +211,45 @@ impl Content {
         deviations
     }
 
+    /// Returns the fields that depend only on the input without faults, and now have another value.
+    /// Frameworks add and change headers when they retry, so those are left out.
+    pub fn changed_constants(
+        &self,
+        destination: &Destination,
+        normal: InputIn<'_>,
+        actual: InputIn<'_>,
+    ) -> Vec<Change> {
+        let outputs = actual.trace().fields_in(destination);
+        let profile = self.profiles.get(destination).filter(|_| !outputs.is_empty());
+        let Some(profile) = profile else { return Vec::new() };
+        let normal_outputs = normal.trace().fields_in(destination);
+        let found = values(&outputs, 0, 0);
+        let mut changes = Vec::new();
+        for (path, expected) in values(&normal_outputs, normal.input, actual.input) {
+            let is_compared = profile.is_constant(path)
+                && !Rule::RetryField.matches(path)
+                && !self.is_ignored(path);
+            let value = match found.get(path) {
+                Some(values) => values.iter().find(|value| !expected.contains(value)).map(Some),
+                // A missing field counts only if no whole output is missing.
+                None => (outputs.len() >= normal_outputs.len()).then_some(None),
+            };
+            let Some(value) = value.filter(|_| is_compared) else { continue };
+            let arrivals = actual.trace().arrivals(destination);
+            changes.push(Change {
+                destination: destination.clone(),
+                input: Some(actual.input),
+                key: String::new(),
+                path: path.into(),
+                expected: expected.first().cloned(),
+                found: value.cloned(),
+                stability: Stability::Constant,
+                at: arrivals.into_iter().max().unwrap_or(actual.history.active),
+            });
+        }
+        changes
+    }
+
     /// Returns whether an input has a copy of one output in the place of another.
     pub fn has_substitute(
         &self,

@@ -54,6 +54,13 @@ pub struct Change {
     pub at: Instant,
 }
 
+impl Change {
+    /// Returns whether the whole output is wrong, because its input has none without faults.
+    pub const fn is_unfiltered(&self) -> bool {
+        self.path.is_empty() && self.expected.is_none() && self.found.is_none()
+    }
+}
+
 /// What is normal for the outputs of one topic that have a token, or for those that have none.
 #[derive(Clone, Debug, Default)]
 struct Shape {
@@ -135,7 +142,7 @@ fn is_input_position(path: &str, output: &Fields, trace: &Trace) -> bool {
 }
 
 /// Returns whether a value is NULL, or the empty text or zero time that Go writes instead.
-fn is_unset(value: &str) -> bool {
+pub(crate) fn is_unset(value: &str) -> bool {
     value == "null" || value == "\"\"" || value.starts_with("\"0001-01-01")
 }
 

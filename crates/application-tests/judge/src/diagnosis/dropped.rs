@@ -44,9 +44,14 @@ impl<'a> Evidence<'a> {
         })
     }
 
-    /// Returns whether the only faults are bad records.
-    pub(super) fn has_only_bad_records(&self) -> bool {
-        self.actions().all(|action| action.class() == Class::BadRecords)
+    /// Returns whether only bad records and faults of some classes have fired since the round of
+    /// the first. The faults of earlier rounds had ended.
+    pub(super) fn has_only_bad_records(&self, others: &[Class]) -> bool {
+        let classes = || self.faults(None).map(|(at, fault)| (at, fault.action.class()));
+        let first = classes().find(|(_, class)| *class == Class::BadRecords);
+        let since = first.map_or(Instant::ZERO, |(at, _)| self.history.round_start(at));
+        classes()
+            .all(|(at, class)| at < since || class == Class::BadRecords || others.contains(&class))
     }
 
     /// Returns the later inputs of the partition that only the committer has had, and delivered.

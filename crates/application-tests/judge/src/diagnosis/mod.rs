@@ -78,7 +78,7 @@ pub(crate) use invariant::diagnose_invariant;
 pub use known_issue::KnownIssue;
 pub(crate) use ordering::{Delivered, diagnose_race_without_faults};
 pub use race::{HandlerRequest, Interleaving};
-pub(crate) use recovery::diagnose_recovery;
+pub(crate) use recovery::{diagnose_lasting_failure, diagnose_recovery};
 pub use requests::{Arrival, Passed, RequestType, SentRequest};
 pub use software::{framework_name, recognize};
 use symptoms::Symptoms;
@@ -91,6 +91,9 @@ const MAX_EXAMINED: usize = 300;
 const MAX_EXAMINED_UNDER_LOAD: usize = 30;
 const MANY_INPUTS: usize = 5_000;
 const MAX_ROWS: usize = 20;
+const IDENTICAL_OUTPUTS: &str = "even without faults, the same output is written more than once";
+const WRITE_ONCE: &str =
+    "look for a second send or write, or for a handler that is registered twice";
 
 #[derive(Clone, Debug)]
 pub struct Diagnosis {
@@ -324,6 +327,11 @@ pub fn diagnose_input(
         return diagnosis;
     }
     let ReportedProblem { problem, change, explanation } = evidence.example(violation);
+    // No fault is needed for these, so none explains them.
+    let is_copy = problem.is_some_and(|Problem { kind, input, destination, .. }| {
+        *kind == Kind::Duplicated && baseline.has_identical_outputs(*input, destination)
+    });
+    let explanation = explanation.filter(|_| !is_copy);
     let process = explanation.as_ref().map(|explanation| explanation.instance.process());
     let signature =
         process.and_then(|process| history.signatures.get(process)).cloned().unwrap_or_default();
@@ -369,7 +377,9 @@ pub fn diagnose_input(
     }
     timeline.extend(change.map(|change| timeline::change(change, &timeline)));
     timeline.extend(problem.and_then(|problem| evidence.step_fact(problem, timeline.last()?)));
+    let general_text = if is_copy { IDENTICAL_OUTPUTS } else { cause.text() };
     let fix = match &explanation {
+        None if is_copy => Fix { text: WRITE_ONCE.into(), culprit: None },
         Some(explanation) => evidence.fix(explanation, software, input),
         None => Fix::from_catalog(cause, software),
     };
@@ -388,7 +398,7 @@ pub fn diagnose_input(
         timeline,
         cause,
         instance: explanation.as_ref().map(|found| found.instance.clone()),
-        explanation: explanation.map_or_else(|| cause.text().into(), |found| found.text()),
+        explanation: explanation.map_or_else(|| general_text.into(), |found| found.text()),
         general_cause,
         fix: fix.text,
         culprit: fix.culprit,

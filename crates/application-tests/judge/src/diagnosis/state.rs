@@ -1,5 +1,6 @@
 //! The symptoms in the state of an application: tables, windows and totals.
 
+use super::causes::swallowed_error;
 use super::symptoms::Symptoms;
 use super::{Evidence, Explanation};
 use crate::content::{Change, Stability, number};
@@ -13,12 +14,16 @@ pub(super) fn deliveries(trace: &Trace) -> impl DoubleEndedIterator<Item = &Fetc
 
 impl<'a> Evidence<'a> {
     pub(super) fn explain_change(&self, change: &Change) -> Option<Explanation> {
+        if change.is_unfiltered() {
+            return None;
+        }
         if let Some(table) = change.destination.table() {
             let lost = || self.explain_unfinished_row(change.input?, &change.destination);
             return self.explain_table(Some(table)).or_else(lost);
         }
         if change.input.is_some() && matches!(change.stability, Stability::Constant) {
-            return Symptoms { changed_constant: Some(change), ..self.symptoms() }.explain();
+            let symptoms = Symptoms { changed_constant: Some(change), ..self.symptoms() };
+            return symptoms.explain().or_else(|| swallowed_error::of_change(self.history, change));
         }
         // Only a number that moves in one direction shows whether it is ahead or behind.
         let series = self.baseline.content.series(&self.baseline.history, change);

@@ -95,11 +95,14 @@ impl<'a> Evidence<'a> {
 
     pub(super) fn stuck_symptoms(&self) -> Symptoms<'a> {
         let hang = self.history.hang.as_ref().filter(|hang| hang.is_blocked);
-        let blocked = hang.filter(|_| self.is_orderly()).and_then(|hang| {
+        let blocked = hang.and_then(|hang| {
             let trace = &self.history.inputs()[self.judgment.of(Kind::Stuck).next()?.input];
             let record =
                 trace.records.first().filter(|record| record.partition == hang.partition)?;
-            Some(Blocked { hang, trace, record })
+            // An application that has fetched the input has survived the faults of earlier rounds.
+            let fetch = trace.fetches.first().filter(|fetch| fetch.at <= hang.at);
+            let since = fetch.map_or(Instant::ZERO, |fetch| fetch.at);
+            self.is_orderly_during(since..Instant::FAR).then_some(Blocked { hang, trace, record })
         });
         Symptoms { hang, blocked, ..self.symptoms() }
     }

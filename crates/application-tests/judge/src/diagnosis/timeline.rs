@@ -314,9 +314,15 @@ pub fn change(change: &Change, timeline: &[Fact]) -> Fact {
     };
     let [found, expected] = [found, expected].map(|value| value.as_deref().unwrap_or("missing"));
     let name = field_name(path);
-    let text = format!(
-        "in {output} in {destination}, {name} is {found}; without faults, it is {expected}"
-    );
+    // The text in a request may be a secret that no rule recognizes.
+    let has_numbers = [found, expected].iter().all(|value| value.parse::<f64>().is_ok());
+    let text = if change.is_unfiltered() {
+        format!("{output} is in {destination}; without faults, that input is filtered out")
+    } else if matches!(destination, Destination::Route(_)) && !has_numbers {
+        format!("in {output} in {destination}, {name} has another value than without faults")
+    } else {
+        format!("in {output} in {destination}, {name} is {found}; without faults, it is {expected}")
+    };
     let at = timeline.last().map_or(change.at, |last| last.at);
     Fact::about(at, destination, text, true)
 }

@@ -73,6 +73,11 @@ impl Properties {
 }
 
 impl Action {
+    /// Returns whether even an exactly-once application then gets inputs a second time.
+    pub const fn repeats_inputs(self) -> bool {
+        matches!(self, Action::RepeatedInput | Action::ExpireOffsets)
+    }
+
     pub fn name(self) -> &'static str {
         self.into()
     }

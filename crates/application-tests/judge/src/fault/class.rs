@@ -33,10 +33,6 @@ pub enum Class {
 }
 
 impl Class {
-    /// The classes that run unless the user names some.
-    pub const DEFAULT: [Class; 6] =
-        [Class::Load, Class::Deploys, Class::Races, Class::Crashes, Class::Errors, Class::Outages];
-
     pub fn name(self) -> &'static str {
         self.into()
     }

@@ -209,7 +209,7 @@ actions! {
         "A few inputs are written in a transaction that is aborted.",
         "An output for one counts as `duplicated`, and fails the test under any claims.";
     RepeatedInput: Operations, Properties::new(Impact::None),
-        "A few inputs are sent twice, which matters only for the claim `duplicated`.";
+        "A few inputs are sent twice, which must not repeat their effects.";
     Retention: Operations, Properties::new(Impact::Terminates),
         "All instances stop, and retention deletes records beyond their position.",
         "The deleted records are not inputs, and do not count as lost. An application that \

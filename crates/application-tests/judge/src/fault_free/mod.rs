@@ -8,7 +8,9 @@ mod race;
 mod unprocessed;
 
 pub use self::check::expects_fixed_inputs;
-pub use self::unprocessed::end_of_outputs;
+pub use self::unprocessed::{
+    MIN_REPEATED_FETCHES, end_of_outputs, may_lose_at_random, retries_in_vain,
+};
 use crate::baseline::Baseline;
 use crate::diagnosis::Diagnosis;
 use crate::history::Control;

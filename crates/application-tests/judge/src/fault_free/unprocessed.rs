@@ -24,6 +24,9 @@ const MIN_WAIT: Duration = Duration::from_mins(5);
 /// Fewer inputs in a row without an effect may be filtered by chance.
 const MIN_DROPPED: usize = 5;
 
+/// An input that is fetched this often without an effect is retried without a limit.
+pub const MIN_REPEATED_FETCHES: usize = 10;
+
 fn has_effect(trace: &Trace) -> bool {
     trace.outputs().next().is_some() || !trace.rows.is_empty() || !trace.calls.is_empty()
 }
@@ -96,6 +99,15 @@ impl Tail<'_> {
             && (is_unread || fetches.max().is_none_or(|at| end.since(*at) > MAX_FETCH_PAUSE))
     }
 
+    /// Returns whether its first input was fetched again and again, for minutes.
+    fn is_retried_in_vain(&self) -> bool {
+        let fetches = &self.run.history.inputs()[self.inputs[0]].fetches;
+        let [first, .., last] = &fetches[..] else { return false };
+        !self.is_committed()
+            && fetches.len() >= MIN_REPEATED_FETCHES
+            && last.at.since(first.at) >= MIN_WAIT
+    }
+
     /// Returns whether one of its inputs had an effect when it was repeated in another partition.
     fn works_elsewhere(&self) -> bool {
         let history = &self.run.history;
@@ -115,12 +127,15 @@ impl Tail<'_> {
 
     fn is_suspicious(&self) -> bool {
         self.is_abandoned()
+            || self.is_retried_in_vain()
             || (self.spans_later_passes() && (self.is_whole_partition || !self.is_committed()))
     }
 
     fn is_proven(&self) -> bool {
         self.is_suspicious()
-            && (self.works_elsewhere() || (self.is_abandoned() && self.run.idle >= MIN_WAIT))
+            && (self.works_elsewhere()
+                || self.is_retried_in_vain()
+                || (self.is_abandoned() && self.run.idle >= MIN_WAIT))
     }
 
     /// Describes an instance with several members at once, if it has processed other partitions.
@@ -138,6 +153,10 @@ impl Tail<'_> {
         let result = if self.works_elsewhere() {
             format!(
                 "no later input in {partition} had an output, but copies in another partition did"
+            )
+        } else if self.is_retried_in_vain() {
+            format!(
+                "it was fetched again and again, and no later input in {partition} had an output"
             )
         } else {
             format!(
@@ -187,6 +206,11 @@ pub(super) fn is_suspicious(run: &Finished) -> bool {
     tails(run).iter().any(Tail::is_suspicious)
 }
 
+/// Returns whether a run shows a stall that the real clock would take minutes to repeat.
+pub fn retries_in_vain(run: &Finished) -> bool {
+    tails(run).iter().any(Tail::is_retried_in_vain)
+}
+
 /// Finds a partition that is not processed, if more than one run has one.
 pub(super) fn find<'a>(runs: &'a [Finished], scope: &Scope) -> Option<Failure<'a>> {
     let tail = runs.iter().flat_map(tails).find(Tail::is_proven)?;
@@ -223,12 +247,29 @@ fn are_lost(run: &Finished, dropped: &[usize]) -> bool {
     let has_state = history.calls_since_first_input().any(|call| !call.has_tokens())
         || history.batches.iter().any(|batch| Rule::StateTopic.matches(&batch.to.topic));
     let delivered = history.inputs().iter().filter(|trace| has_effect(trace)).count();
+    // A service that keeps only the last input of each key in a batch drops most earlier ones.
+    let earlier = (0..history.inputs().len()).filter(|input| may_be_superseded(history, *input));
+    let (kept, superseded): (Vec<usize>, Vec<usize>) =
+        earlier.partition(|input| has_effect(&history.inputs()[*input]));
+    let keeps_only_last = superseded.len() >= kept.len();
     !has_state
         && is_undisturbed(run)
         && 2 * delivered > history.inputs().len()
         && dropped.iter().any(|input| {
-            !may_be_superseded(history, *input) && later_copies(history, *input).any(has_effect)
+            !(keeps_only_last && superseded.contains(input))
+                && later_copies(history, *input).any(has_effect)
         })
+}
+
+/// Returns whether a run has dropped an input that has an effect when it is repeated. Further seeds
+/// can show whether that is a loss.
+pub fn may_lose_at_random(run: &Finished) -> bool {
+    let history = &run.history;
+    let dropped = (0..history.inputs().len()).filter(|input| {
+        !history.inputs()[history.copies_of(*input)].iter().any(has_effect)
+            && history.is_passed(*input)
+    });
+    are_lost(run, &Vec::from_iter(dropped))
 }
 
 /// Finds an application that drops other inputs in each run. It is the last explanation for runs

@@ -109,6 +109,27 @@ impl Destination {
         }
     }
 
+    /// Returns the name by which an option refers to it.
+    pub fn option_name(&self) -> String {
+        match self {
+            Destination::Topic(name) | Destination::Table(name) => name.to_string(),
+            Destination::Route(route) => format!("{} {route}", route.dependency),
+            Destination::Sink => "sink".into(),
+        }
+    }
+
+    /// Returns whether one of some names in an option refers to it.
+    pub fn is_among(&self, names: &[String]) -> bool {
+        match self {
+            _ if names.is_empty() => false,
+            Destination::Table(table) => TableName::parse(table).is_among(names),
+            Destination::Route(route) if names.contains(&route.to_string()) => true,
+            Destination::Topic(_) | Destination::Route(_) | Destination::Sink => {
+                names.contains(&self.option_name())
+            }
+        }
+    }
+
     /// Returns whether a call is an attempt to change it.
     pub fn is_written_by(&self, call: &Call) -> bool {
         match self {

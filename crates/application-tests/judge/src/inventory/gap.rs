@@ -23,6 +23,8 @@ pub enum Gap {
     InOtherFormat(ExtraWrites),
     /// An input has a different number of writes in each run without faults.
     Unrepeatable,
+    /// Every input gets an equal row without faults, but not in a trial.
+    EqualRows,
     /// The calls of different inputs have one idempotency key.
     SharedIdempotencyKey,
     /// Other inputs reach it than without faults.
@@ -48,6 +50,8 @@ pub enum Gap {
     },
     /// A row that is deleted without faults has stayed.
     Leftover,
+    /// It deletes rows of a table that is too large to be read.
+    UnreadRows,
     Foreign,
     NoCheck,
     NoProxy,
@@ -59,10 +63,10 @@ pub enum Gap {
 impl Gap {
     pub(super) const fn id(&self) -> ReasonId {
         match self {
-            Gap::NoInput | Gap::SomeWithoutInput => ReasonId::WriteWithoutInput,
+            Gap::NoInput | Gap::SomeWithoutInput | Gap::UnreadRows => ReasonId::WriteWithoutInput,
             Gap::ExtraWrite => ReasonId::ExtraWrite,
             Gap::InOtherFormat(_) => ReasonId::WriteForNonRecord,
-            Gap::Unrepeatable | Gap::Sampled => ReasonId::VaryingWrites,
+            Gap::Unrepeatable | Gap::Sampled | Gap::EqualRows => ReasonId::VaryingWrites,
             Gap::SharedIdempotencyKey => ReasonId::SharedIdempotencyKey,
             Gap::Copies | Gap::Decisions => ReasonId::CompetingCopies,
             Gap::UnreadRetries => ReasonId::UnreadRetries,
@@ -134,6 +138,19 @@ impl Gap {
             ),
             Gap::Unrepeatable => {
                 "gets a different number of writes for the same input, even without faults".into()
+            }
+            Gap::EqualRows => format!(
+                "gets equal rows without faults, one for each input, but after a restart or a \
+                 fault the inputs have their other outputs without one; look for a lookup that \
+                 misses its own rows; if each input needs such a row, pass --identical-outputs {}",
+                shell_word(
+                    &subject.destination().map(Destination::option_name).unwrap_or_default()
+                )
+            ),
+            Gap::UnreadRows => {
+                "deletes rows that the test has not read, as in a table that starts \
+                with over 10,000; start with fewer, or use --check"
+                    .into()
             }
             Gap::SharedIdempotencyKey => "gets the same idempotency key for different inputs, so \
                 the later calls have no effect; derive the key from the field with the token"

@@ -74,7 +74,7 @@ impl Planner<'_> {
             Vec::from_iter(self.essential_backlog()),
             self.in_formats(&[Compression, EmptyHeader, CommittedTransactions]),
             self.in_formats(&[LargeBatches]),
-            self.shutdown_in_formats(omitted),
+            self.restart_in_formats(Terminate, &[Compression, CommittedTransactions]),
             self.start_before_marker().unwrap_or_default(),
         ];
         let further = [
@@ -214,25 +214,6 @@ impl Planner<'_> {
             formats.filter_map(|format| self.at_receiver(*format)).collect();
         if !faults.is_empty() {
             faults.extend(self.backlog(BacklogLimits::SMALL.size(self.baseline)));
-        }
-        faults
-    }
-
-    /// When librdkafka closes, it drops its prefetched records, and stores the offsets of the
-    /// transaction markers behind them.
-    fn shutdown_in_formats(&self, omitted: &mut Vec<String>) -> Vec<Fault> {
-        let mut faults = self.restart_in_formats(Terminate, &[Compression, CommittedTransactions]);
-        if let Some(index) = faults.iter().position(|fault| fault.action == CommittedTransactions)
-            && let Some(signature) = self.baseline.history.signatures.get(&faults[index].process)
-            && signature.is_librdkafka()
-            && self.scope.avoids_known_issues()
-        {
-            omitted.push(format!(
-                "SIGTERM for {} during transactional input, because librdkafka is known to commit \
-                 past unread records then; set enable.auto.offset.store=false, and store offsets \
-                 yourself; --faults all tests it",
-                faults.remove(index).process
-            ));
         }
         faults
     }

@@ -37,7 +37,7 @@ pub use self::recovery::Recovery;
 pub use self::replay::{at_corresponding_calls, in_transaction};
 pub use self::scope::{Scope, Shard};
 pub use self::traffic::lookup_timeout;
-use self::traffic::{is_repeated_lookup, is_steady, steady_since};
+use self::traffic::{is_repeated_lookup, is_steady, provokes_known_hang, steady_since};
 use crate::baseline::Baseline;
 use crate::expiry::Locks;
 use crate::fault::Action::{self, *};
@@ -114,6 +114,7 @@ impl Plan {
         ranked.retain(|entry| plan.allows(&entry.case));
         let repeats = ranked.iter_mut().filter(|entry| planner.repeats_output(&entry.case));
         repeats.for_each(Ranked::make_optional);
+        planner.postpone_common_failures(&mut ranked);
         plan.cases = order::sort(ranked);
         let faults = plan.cases.iter().flat_map(|case| &case.faults);
         let scalings = faults.filter(|fault| fault.action == ScaleOutAndIn);
@@ -226,6 +227,28 @@ impl<'a> Planner<'a> {
             }
         }
         ranked
+    }
+
+    /// Moves the cases at which many services fail behind the others, and makes the known hang of
+    /// librdkafka essential.
+    fn postpone_common_failures(&self, ranked: &mut [Ranked]) {
+        let history = &self.baseline.history;
+        let mut hanging = BTreeSet::new();
+        for entry in ranked {
+            let Case { faults, is_essential, .. } = &mut entry.case;
+            let hang = faults.iter().find(|fault| provokes_known_hang(history, fault));
+            if hang.is_some_and(|fault| hanging.insert(fault.process.clone())) {
+                *is_essential = true;
+                entry.rank.tier = Tier::Common;
+            }
+            // librdkafka commits past unread transactional records when it closes.
+            let has = |action| faults.iter().any(|fault| fault.action == action);
+            let closes_at_marker = has(Terminate) && has(CommittedTransactions);
+            let is_unusual = matches!(Class::of(faults), Class::BadRecords | Class::Operations);
+            if hang.is_some() || closes_at_marker || is_unusual {
+                entry.postpone();
+            }
+        }
     }
 
     /// Returns the cases in which something happens while requests are delayed or fail.

@@ -23,6 +23,9 @@ pub enum Tier {
     First,
     Essential,
     EssentialPair,
+    /// Bad records, operations and the known issues of clients. Many services fail at these, which
+    /// would hide their other bugs.
+    Common,
     Long,
     Data,
     /// The essential cases again, under load.
@@ -36,7 +39,12 @@ impl Tier {
         match self {
             Tier::EssentialPair => Tier::Essential,
             Tier::Loaded => Tier::Data,
-            Tier::First | Tier::Essential | Tier::Long | Tier::Data | Tier::Other => self,
+            Tier::First
+            | Tier::Essential
+            | Tier::Common
+            | Tier::Long
+            | Tier::Data
+            | Tier::Other => self,
         }
     }
 }
@@ -68,6 +76,13 @@ impl Ranked {
             self.rank.tier = Tier::First;
         }
         self
+    }
+
+    /// Lets an essential case run after the other short ones.
+    pub fn postpone(&mut self) {
+        if self.case.is_essential {
+            self.rank.tier = self.rank.tier.max(Tier::Common);
+        }
     }
 
     pub fn make_optional(&mut self) {

@@ -58,6 +58,12 @@ impl Obstacle {
             {
                 Some(Obstacle::Steps)
             }
+            // The test changes only the steps that are records.
+            RecordFault::BadRecords(_) | RecordFault::RepeatedInput
+                if history.steps.exist() && first.submission.is_some() =>
+            {
+                Some(Obstacle::NoTopic)
+            }
             RecordFault::BadRecords(defects) if history.steps.exist() => {
                 defects.iter().copied().all(Defect::has_valid_value).then_some(Obstacle::Steps)
             }
@@ -78,6 +84,11 @@ impl Obstacle {
                 let mut topics = history.inputs().iter().map(|trace| &trace.partition.topic);
                 let has_several = topics.any(|topic| *topic != first.partition.topic);
                 (has_several || !history.preloaded.is_empty()).then_some(Obstacle::Join)
+            }
+            RecordFault::ExpireOffsets | RecordFault::RepeatedInput
+                if history.is_fixed && baseline.scope.intent.allows_repeated_inputs =>
+            {
+                Some(Obstacle::Totals)
             }
             RecordFault::ExpireOffsets => {
                 baseline.stable_groups.is_empty().then_some(Obstacle::NoOffsets)

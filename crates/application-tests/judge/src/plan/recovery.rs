@@ -7,9 +7,9 @@ use seedlog::time::Instant;
 
 use super::calls::groups;
 use super::traffic::is_steady;
-use super::{Case, Plan, Position, Scope};
+use super::{Case, Plan, Position};
 use crate::baseline::Baseline;
-use crate::fault::Action::{self, *};
+use crate::fault::Action::*;
 use crate::fault::When::{After, Before};
 use crate::fault::{Fault, LOOKUP_APIS, Target};
 use crate::history::{History, RequestKind};
@@ -116,15 +116,10 @@ impl Recovery<'_> {
     }
 
     /// Returns the faults at a point, the most promising first.
-    fn faults_at(&self, scope: &Scope, point: &Point) -> Vec<Fault> {
+    fn faults_at(point: &Point) -> Vec<Fault> {
         let kill = &point.kill;
-        let hangs = kill.request.api().is_some_and(|api| {
-            let kind = RequestKind { process: kill.process.clone(), api, topic: None };
-            scope.avoids_known_hang(&self.baseline.history, &kind)
-        });
-        let errors: &[Action] = if hangs { &[] } else { &[RetriableError, Disconnect] };
         let mut faults: Vec<Fault> =
-            errors.iter().map(|&action| Fault { action, ..kill.clone() }).collect();
+            [RetriableError, Disconnect].map(|action| Fault { action, ..kill.clone() }).into();
         faults.extend([
             Fault { action: HttpError, status: Some(500), ..kill.clone() },
             Fault { action: LoseResponse, when: After, ..kill.clone() },
@@ -147,7 +142,7 @@ impl Plan {
             if self.recoveries.len() >= MAX_POINTS || !self.recoveries.insert(point.clone()) {
                 continue;
             }
-            for (index, fault) in recovery.faults_at(&self.scope, &point).into_iter().enumerate() {
+            for (index, fault) in Recovery::faults_at(&point).into_iter().enumerate() {
                 let faults = vec![recovery.fault.clone(), fault];
                 cases.push(Case::new(faults, Position::Middle, point.is_essential && index == 0));
             }

@@ -129,11 +129,6 @@ impl Planner<'_> {
             (_, api) if is_middle && LOOKUP_APIS.contains(&api) => {
                 matches!(action, ServerError | RetriableError | Outage | LoseResponse)
             }
-            (RetriableError | Failover | BrokerCrash, _)
-                if self.scope.avoids_known_hang(history, kind) =>
-            {
-                false
-            }
             (ServerError, api) => is_middle || api == Api::Produce,
             // These are tried together with a kill.
             (HoldAll | SlowBroker, _) | (Outage, Api::Produce) => false,

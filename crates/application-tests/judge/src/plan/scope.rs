@@ -4,7 +4,7 @@ use seedlog::message::Api;
 use serde::{Deserialize, Serialize};
 use strum::VariantArray as _;
 
-use super::traffic::{is_single_job, stops_after_coordinator_error, two_phase_timeout};
+use super::traffic::{is_single_job, two_phase_timeout};
 use crate::baseline::Baseline;
 use crate::fault::Class::{Crashes, Deploys, Errors};
 use crate::fault::{Action, Class};
@@ -48,16 +48,6 @@ impl Scope {
         classes.iter().any(|class| self.classes.contains(class))
     }
 
-    /// Only `--faults all` provokes the known issues of a client library.
-    pub(super) fn avoids_known_issues(&self) -> bool {
-        self.classes != Class::VARIANTS
-    }
-
-    /// Returns whether a known hang of librdkafka is left out. It would hide every other finding.
-    pub(super) fn avoids_known_hang(&self, history: &History, kind: &RequestKind) -> bool {
-        self.avoids_known_issues() && stops_after_coordinator_error(history, kind)
-    }
-
     const fn has_one_instance(&self, baseline: &Baseline) -> bool {
         !baseline.can_coexist || self.has_fixed_port
     }
@@ -86,8 +76,7 @@ impl Scope {
         }
         if self.has_any(&[Crashes, Errors]) {
             let history = &baseline.history;
-            omitted
-                .extend(history.requests.keys().flat_map(|kind| omitted_at(self, history, kind)));
+            omitted.extend(history.requests.keys().flat_map(|kind| omitted_at(history, kind)));
         }
         if !self.skipped.is_empty() {
             let names = Vec::from_iter(self.skipped.iter().map(|action| action.name())).join(", ");
@@ -97,7 +86,7 @@ impl Scope {
     }
 }
 
-fn omitted_at(scope: &Scope, history: &History, kind: &RequestKind) -> Vec<String> {
+fn omitted_at(history: &History, kind: &RequestKind) -> Vec<String> {
     let process = &kind.process;
     let mut omitted = Vec::new();
     if kind.api == Api::EndTxn && two_phase_timeout(history, process).is_some() {
@@ -109,13 +98,6 @@ fn omitted_at(scope: &Scope, history: &History, kind: &RequestKind) -> Vec<Strin
     if kind.api == Api::EndTxn && is_single_job(history, process) {
         omitted.push(format!(
             "zombies of {process}, which joins no group; two copies at once can duplicate records"
-        ));
-    }
-    if scope.avoids_known_hang(history, kind) {
-        omitted.push(format!(
-            "a coordinator that fails while {process} fetches its committed offsets, because \
-             librdkafka is known to return one error and then stop reading; exit on that error, \
-             and test it with --faults all"
         ));
     }
     omitted

@@ -6,6 +6,7 @@ use seedlog::message::Api;
 use seedlog::time::Instant;
 
 use crate::baseline::Baseline;
+use crate::fault::{Action, Fault};
 use crate::fault::{DATA_APIS, LOOKUP_APIS};
 use crate::history::{History, RequestKind, Signature};
 use crate::instance::Instance;
@@ -15,10 +16,12 @@ const LOOKUP_DELAY: Duration = Duration::from_millis(500);
 /// Clients have one minute by default.
 const LONG_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// librdkafka does not repeat the OffsetFetch request for a new assignment (its issue 5586).
-pub fn stops_after_coordinator_error(history: &History, kind: &RequestKind) -> bool {
-    kind.api == Api::OffsetFetch
-        && history.signatures.get(&*kind.process).is_some_and(Signature::is_librdkafka)
+/// Returns whether a fault makes librdkafka stop reading. It does not repeat the OffsetFetch
+/// request for a new assignment (its issue 5586).
+pub fn provokes_known_hang(history: &History, fault: &Fault) -> bool {
+    fault.request == Api::OffsetFetch
+        && matches!(fault.action, Action::RetriableError | Action::Failover | Action::BrokerCrash)
+        && history.signatures.get(&fault.process).is_some_and(Signature::is_librdkafka)
 }
 
 /// Returns the transaction timeout of a process that keeps its position outside its transactions,

@@ -4,6 +4,30 @@ use super::{has_word, words};
 
 pub(super) const STATUS_WORDS: &[&str] = &["phase", "stage", "state", "status", "step"];
 
+const INSTANCE_WORDS: &[&str] = &[
+    "boot",
+    "consumer",
+    "container",
+    "host",
+    "hostname",
+    "instance",
+    "node",
+    "pid",
+    "pod",
+    "process",
+    "replica",
+    "server",
+    "started",
+    "thread",
+    "worker",
+];
+
+/// Returns whether a field has a name such as `pid` or `hostName`, and not `host_currency`.
+pub fn is_instance_name(path: &str) -> bool {
+    let last = words(path).into_iter().rfind(|word| !["at", "id", "name"].contains(&&**word));
+    last.is_some_and(|word| INSTANCE_WORDS.contains(&&*word))
+}
+
 /// The words for columns that say how a row was processed. A retry or load may change them.
 pub(super) const RETRY_WORDS: &[&str] = &[
     "attempt",
@@ -12,10 +36,13 @@ pub(super) const RETRY_WORDS: &[&str] = &[
     "deliveries",
     "duplicate",
     "duplicates",
+    "duration",
+    "elapsed",
     "error",
     "headers",
     "host",
     "instance",
+    "latency",
     "lease",
     "lock",
     "locked",
@@ -27,6 +54,7 @@ pub(super) const RETRY_WORDS: &[&str] = &[
     "retry",
     "revision",
     "seen",
+    "took",
     "tries",
     "version",
     "worker",
@@ -40,6 +68,11 @@ pub(super) const ERROR_FIELDS: &[&str] =
     &["dead", "dlq", "dlt", "err", "error", "errors", "exception", "stacktrace", "traceback"];
 
 pub const ERROR_VALUES: &[&str] = &["error", "failed", "failure", "invalid", "malformed"];
+
+/// Returns whether the text of a field says that something has failed.
+pub fn is_error_value(text: &str) -> bool {
+    has_word(text.trim_matches('"'), ERROR_VALUES)
+}
 
 pub const EMPTY_VALUES: &[&str] = &["", "0", "0.0", "[]", "false", "none", "null", "{}"];
 

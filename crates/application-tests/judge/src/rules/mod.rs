@@ -61,6 +61,8 @@ rules! {
         "Logs and metrics are not results, so discovery does not choose it as an output.";
     ResultName:
         "Unchanged copies of the inputs are results under this name, and not dead letters.";
+    OutboxName:
+        "Its rows are only passed on, so the default claims allow duplicates there, as in a topic.";
     KeepsTokens:
         "Most inputs keep their rows, so those can be counted.";
     DeletedRows:
@@ -130,6 +132,7 @@ impl Rule {
             },
             Rule::MonitoringName => |name| has_word(name, names::MONITORING_WORDS),
             Rule::ResultName => |name| has_word(name, names::RESULT_WORDS),
+            Rule::OutboxName => |name| has_word(name, &["outbox", "queue"]),
             Rule::StatusField => |name| has_word(name, fields::STATUS_WORDS),
             Rule::RetryField => |name| has_word(name, fields::RETRY_WORDS),
             Rule::WindowField => |name| has_word(name, &fields::WINDOW_WORDS),

@@ -17,6 +17,7 @@ const CASES: &[(Rule, &str, &str)] = &[
     (Rule::RejectionName, "orders-invalid ordersDlq payment.failed", "badges invalidations"),
     (Rule::MonitoringName, "app-logs serviceMetrics", "logins catalog"),
     (Rule::ResultName, "orders-out validOrders", "orders-invalid outages"),
+    (Rule::OutboxName, "outbox order_outbox outboxEvent", "inbox boxes"),
     (Rule::StatusField, "value.status orderState", "value.statement"),
     (Rule::RetryField, "value.attempts locked_by", "value.amount bytes"),
     (Rule::WindowField, "value.windowStart hour", "value.vendor"),

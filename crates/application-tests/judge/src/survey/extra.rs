@@ -93,7 +93,8 @@ impl Survey<'_> {
         let mut in_format = writes.to_vec();
         in_format.retain(|write| has_only_other_format(history, write.at));
         let is_judged = self.baseline.judged.contains(destination);
-        let is_limited = self.scope.claims(Kind::Duplicated) || self.scope.claims(Kind::Changed);
+        let is_limited =
+            self.scope.forbids_duplicates_in(destination) || self.scope.claims(Kind::Changed);
         let is_unexplained = !in_format.is_empty()
             && (has_copied_marker(history, destination)
                 || self.are_frequent(destination, &in_format));

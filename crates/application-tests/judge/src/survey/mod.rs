@@ -12,6 +12,7 @@ use seedlog::collections::CollectTree as _;
 use seedlog::ids::TopicName;
 use seedlog::time::Instant;
 
+pub use self::totals::repeated_additions;
 use crate::baseline::{Baseline, Unrepeatable};
 use crate::call::{Call, Operation, Protocol, WITHOUT_TOKEN};
 use crate::claim::Kind;

@@ -16,7 +16,7 @@ use crate::model::{Role, has_only_expiring_flags, is_for_dead_letters};
 use crate::rules::Rule;
 use crate::rules::fields::{is_offset, is_offset_table, is_partition, may_be_in_offset_table};
 use crate::scope::Subject;
-use crate::verdict::deviations;
+use crate::verdict::{deviations, may_reuse_row, missing, reported_failure};
 
 /// Returns whether a table has the offsets of a consumer, and nothing else.
 fn has_only_offsets(name: &str, table: &Table) -> bool {
@@ -63,7 +63,39 @@ impl Survey<'_> {
             || scope.ignored.has_table(&operation.object);
         let has_effect =
             calls.iter().any(|call| call.has_effect() && !self.is_at_start(Write::of(call)));
+        if self.deletes_unread_rows(operation, calls) {
+            let is_waived = scope.ignored.has_table(&operation.object);
+            return (!is_waived).then_some(Status::Unknown(Gap::UnreadRows));
+        }
         (has_effect && !is_listed && !self.is_trial).then_some(Status::Judged(Method::Tables))
+    }
+
+    /// Returns whether a statement has deleted rows that no read of its table had. Of a large
+    /// table, only the new and the updated rows are read.
+    fn deletes_unread_rows(&self, operation: &Operation, calls: &[&Call]) -> bool {
+        let Survey { baseline, history, .. } = *self;
+        if self.is_trial || operation.access != Access::Delete {
+            return false;
+        }
+        let has_removed_rows = calls.iter().any(|call| {
+            call.has_effect() && call.rows > Some(0) && !self.is_at_start(Write::of(call))
+        });
+        let adds_other_rows = self
+            .changes(&operation.object)
+            .any(|call| call.operation.access != Access::Delete && !call.has_tokens());
+        let mut tables = baseline.model.tables.keys().filter(|table| operation.is_on_table(table));
+        let may_be_seen = tables.any(|table| {
+            let halfway = history.tables_after_first_pass().get(table).map(|it| &**it);
+            baseline.role(table) != Some(Role::Sink) || !rows_without_input(halfway).is_empty()
+        });
+        let is_emptied = history.tables().keys().any(|table| {
+            operation.is_on_table(table) && !baseline.model.tables.contains_key(table)
+        });
+        baseline.scope.intent.doubts_normal_runs
+            && has_removed_rows
+            && calls.iter().all(|call| call.inputs.is_empty())
+            && self.method_for_totals(&operation.object) != Some(Method::Check)
+            && !(adds_other_rows || may_be_seen || is_emptied)
     }
 
     /// Returns the statements that changed a table after their instance had started.
@@ -157,9 +189,20 @@ impl Survey<'_> {
             })
     }
 
+    fn has_reused_row(&self, table: &Destination) -> bool {
+        let Survey { baseline, history, .. } = *self;
+        baseline.equal_rows.contains(table)
+            && (0..self.settled).any(|input| {
+                may_reuse_row(baseline, history, input, table)
+                    && missing(baseline, history, input).contains(table)
+            })
+    }
+
     fn sink(&self, name: &Name) -> Status {
         let destination = Destination::Table(name.clone());
-        if self.method_for_totals(name).is_some() {
+        if self.is_trial && self.has_reused_row(&destination) {
+            return Status::Unknown(Gap::EqualRows);
+        } else if self.method_for_totals(name).is_some() {
             return self.counted(&destination);
         }
         let normal = &self.baseline.history;
@@ -195,6 +238,7 @@ impl Survey<'_> {
         let mut without_faults = BTreeSet::new();
         for input in 0..self.settled {
             if self.history.inputs()[input].failure().is_some()
+                || reported_failure(self.baseline, self.history, input).is_some()
                 || self.history.steps.abandoned.contains(&self.history.entity_of(input).start)
             {
                 continue;

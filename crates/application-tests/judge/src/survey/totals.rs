@@ -5,14 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog::collections::CollectTree as _;
 
 use super::{Survey, Write};
+use crate::baseline::Baseline;
 use crate::call::{Access, Call, Protocol};
 use crate::claim::Kind;
 use crate::content::number;
 use crate::history::{Destination, Field, History, Name, Table};
 use crate::inventory::{Gap, Method, Status};
+use crate::model::Role;
 use crate::rules::fields::{is_reference, is_version};
+use crate::scope::Subject;
 use crate::tokens::token;
-use crate::verdict::missing;
+use crate::verdict::{Problem, missing};
 
 /// A number with more digits is a time.
 const MAX_TOTAL_DIGITS: usize = 9;
@@ -105,7 +108,54 @@ fn additions_by_input<'a>(history: &'a History, table: &str) -> Changes<'a> {
     additions
 }
 
+/// Returns the inputs that have added to a total more often than without faults. An addition
+/// belongs to an input only if it is in a transaction with its token. Weaker evidence leaves a test
+/// undecided.
+pub fn repeated_additions(baseline: &Baseline, history: &History, settled: usize) -> Vec<Problem> {
+    let scope = &baseline.scope;
+    let mut tables = Vec::from_iter(baseline.model.tables_with(Role::State));
+    tables.retain(|name| {
+        let table = Destination::Table((*name).clone());
+        scope.intent.doubts_normal_runs
+            && scope.forbids_duplicates_in(&table)
+            && baseline.inventory.entries.get(&Subject::Output(table))
+                == Some(&Status::Judged(Method::Statements))
+    });
+    if tables.is_empty() {
+        return Vec::new();
+    }
+    let survey = Survey::run(baseline, history, settled, true);
+    tables.into_iter().filter_map(|name| survey.repeated_additions_in(name)).flatten().collect()
+}
+
 impl Survey<'_> {
+    fn forbids_repetition(&self, table: &str) -> bool {
+        self.scope.forbids_duplicates_in(&Destination::Table(table.into()))
+    }
+
+    fn repeated_additions_in(&self, name: &Name) -> Option<Vec<Problem>> {
+        let Survey { baseline, history, .. } = *self;
+        let normal = self.changes_by_input(&baseline.history, name, Counting::Statements)?;
+        let found = self.changes_by_input(history, name, Counting::Statements)?;
+        let is_addition =
+            |call: &&Call| !call.overwrites && call.operation.access == Access::Update;
+        let repeated = (0..self.settled).filter(|input| {
+            let usual = normal[input % baseline.count()].len();
+            usual > 0
+                && found[*input].iter().copied().filter(is_addition).count() > usual
+                && history.is_disturbed(*input)
+                && history.copies_of(*input).len() == 1
+                && !self.has_other_outcome(*input)
+        });
+        let problems = repeated.map(|input| Problem {
+            kind: Kind::Duplicated,
+            input,
+            destination: Destination::Table(name.clone()),
+            at: found[input].iter().map(|call| call.at).max().unwrap_or(history.active),
+        });
+        self.is_countable(name, &normal, Counting::Statements).then(|| problems.collect())
+    }
+
     /// Returns `None` if a change belongs to no input.
     fn changes_by_input<'a>(
         &self,
@@ -148,7 +198,7 @@ impl Survey<'_> {
                     // Its instance has stopped before the token, so it can only be a duplicate.
                     None if counting == Counting::BeforeToken
                         && self.is_trial
-                        && !self.scope.claims(Kind::Duplicated) =>
+                        && !self.forbids_repetition(table) =>
                     {
                         continue;
                     }
@@ -216,7 +266,7 @@ impl Survey<'_> {
     }
 
     /// Returns whether an input has too few or too many changes for the claims.
-    fn differs(&self, normal: &Changes<'_>, found: &Changes<'_>) -> bool {
+    fn differs(&self, name: &str, normal: &Changes<'_>, found: &Changes<'_>) -> bool {
         (0..self.settled).any(|input| {
             if self.history.is_aborted(input) {
                 return !found[input].is_empty();
@@ -228,7 +278,7 @@ impl Survey<'_> {
             let expected: usize =
                 copies.clone().map(|copy| normal[copy % self.baseline.count()].len()).sum();
             let actual: usize = copies.map(|copy| found[copy].len()).sum();
-            let is_repeated = actual > expected && self.scope.claims(Kind::Duplicated);
+            let is_repeated = actual > expected && self.forbids_repetition(name);
             let is_missing = actual < expected
                 && self.history.inputs()[input].failure().is_none()
                 && missing(self.baseline, self.history, input).is_empty();
@@ -263,10 +313,10 @@ impl Survey<'_> {
         let normal = additions_by_input(&self.baseline.history, name);
         let found = additions_by_input(self.history, name);
         if self.is_countable(name, &normal, Counting::Statements) {
-            return self.differs(&normal, &found);
+            return self.differs(name, &normal, &found);
         }
         let most = normal.iter().map(Vec::len).max().unwrap_or(0).max(1);
-        self.scope.claims(Kind::Duplicated)
+        self.forbids_repetition(name)
             && found.iter().take(self.settled).any(|calls| calls.len() > most)
     }
 
@@ -295,7 +345,7 @@ impl Survey<'_> {
                 let normal = self.changes_by_input(history, name, counting)?;
                 self.is_countable(name, &normal, counting).then(|| {
                     let found = self.changes_by_input(self.history, name, counting);
-                    found.is_none_or(|found| self.differs(&normal, &found))
+                    found.is_none_or(|found| self.differs(name, &normal, &found))
                 })
             });
             let Some(differs) = differs else { return Status::Unknown(Gap::NoInput) };

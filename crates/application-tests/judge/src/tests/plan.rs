@@ -319,8 +319,8 @@ fn a_lookup_from_a_timer_gets_its_errors_once() {
 }
 
 #[test]
-fn the_known_hang_of_librdkafka_is_provoked_only_with_all_classes() {
-    for (library, is_tested) in [("apache-kafka-java", true), ("confluent-kafka-python", false)] {
+fn the_known_hang_of_librdkafka_is_essential_and_follows_the_other_short_faults() {
+    for (library, hangs) in [("apache-kafka-java", false), ("confluent-kafka-python", true)] {
         let baseline = baseline_of(|app, inputs| {
             let signature = app.history.observed.signatures.entry("app".into()).or_default();
             signature.libraries.insert(library.into(), "1".into());
@@ -330,12 +330,10 @@ fn the_known_hang_of_librdkafka_is_provoked_only_with_all_classes() {
             app.handle(inputs);
         });
         let plan = Plan::new(&baseline, &plan_scope());
-        let error = Fault::new(RetriableError, "app", When::Before, Api::OffsetFetch);
-        assert_eq!(plan.cases.iter().any(|case| case.faults[0] == error), is_tested);
-        assert_eq!(plan.omitted.is_empty(), is_tested);
-        let all = plan_of(&baseline, <Class as strum::VariantArray>::VARIANTS);
-        assert!(all.cases.iter().any(|case| case.faults[0] == error));
-        assert!(!all.omitted.concat().contains("librdkafka"));
+        let mut short = plan.cases.iter().filter(|case| case.is_essential && !case.is_long());
+        let is_hang = |case: &Case| case.faults[0].request == Api::OffsetFetch;
+        assert_eq!(short.any(is_hang), hangs);
+        assert!(short.all(|case| case.faults.iter().any(|it| it.action == CommittedTransactions)));
     }
 }
 
@@ -350,7 +348,7 @@ fn has_essential(plan: &Plan, expected: &[Action]) -> bool {
 #[test]
 fn a_chosen_class_has_essential_cases_and_no_others_run() {
     for baseline in [copier(), caller(&["POST /charges"])] {
-        for class in Class::DEFAULT.into_iter().filter(|class| *class != Class::Races) {
+        for class in [Class::Load, Class::Deploys, Class::Crashes, Class::Errors, Class::Outages] {
             let mut plan = plan_of(&baseline, &[class]);
             assert!(plan.cases[0].is_essential, "{class:?}");
             let chains: Vec<Case> = std::iter::from_fn(|| plan.chain(true)).take(20).collect();
@@ -368,7 +366,10 @@ fn the_classes_take_turns_after_the_early_commits() {
     assert!(cases[..2].iter().all(|case| case.faults.iter().any(Fault::is_optional)));
     let mut classes: Vec<Class> = cases[2..7].iter().map(Case::class).collect();
     classes.sort();
-    assert!(Class::DEFAULT.into_iter().filter(|class| *class != Class::Races).eq(classes));
+    assert_eq!(
+        classes,
+        [Class::Load, Class::Deploys, Class::Crashes, Class::Errors, Class::Outages]
+    );
 }
 
 #[test]

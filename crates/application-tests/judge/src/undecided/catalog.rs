@@ -87,9 +87,10 @@ catalog! {
     "The inputs have no outputs",
     "The test recognizes an output by the [token](../concepts.md#inputs-tokens-and-outputs) of its \
      input." {
-        NoOutput: "The application wrote no output for the inputs.",
-            "It probably rejects the default input. Give it a valid one with `--value`, `--schema` \
-             or `--input-records`. If it writes elsewhere, correct `--output` or add its database.";
+        NoOutput: "The application wrote no output for some or all of the inputs.",
+            "It probably rejects those inputs. Give it valid ones with `--value`, `--schema` or \
+             `--input-records`. If it writes elsewhere, correct `--output` or add its database. If \
+             it drops them on purpose, state that with `--filtered`.";
         TopicRejected: "The application seems to reject the inputs of one of its topics.",
             "Give that topic [its own format](sim-test-inputs.md#several-topics).";
         NoToken: "The application has outputs, but none of them contains the token of an input.",

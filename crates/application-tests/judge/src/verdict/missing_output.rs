@@ -4,10 +4,12 @@ use seedlog::message::Api;
 use seedlog::time::Instant;
 
 use super::{Delivery, Judge, Reason, diversions, extra_tables, wrongly_rejected_by};
+use crate::baseline::Baseline;
 use crate::call::Call;
 use crate::fault::Class;
 use crate::history::{Destination, EventKind, History, Name, Record};
 use crate::instance::Instance;
+use crate::intent::FailureValue;
 use crate::model::{Diversion, Role, diversion, is_for_dead_letters};
 use crate::outcome::destinations_of;
 
@@ -252,4 +254,16 @@ fn has_met_failure(history: &History, input: usize, instance: &Instance, at: Ins
             || matches!(event.kind, EventKind::Error(Api::Produce, _))
     }) || batches.any(|batch| batch.failure().is_some())
         || calls.flat_map(|call| &call.failure).any(|failure| !failure.error.is_unique_violation())
+}
+
+/// Returns the value with which the application has reported the failure of an input. A value that
+/// the input also has without faults reports nothing.
+pub fn reported_failure<'a>(
+    baseline: &'a Baseline,
+    history: &History,
+    input: usize,
+) -> Option<&'a FailureValue> {
+    let normal = &baseline.history.inputs()[input % baseline.count()];
+    let mut values = baseline.scope.intent.diverted.iter();
+    values.find(|value| value.is_in(&history.inputs()[input]) && !value.is_in(normal))
 }

@@ -3,6 +3,7 @@
 mod dirty_read;
 mod exhaustion;
 mod expectation;
+mod harm;
 mod incremental;
 mod missing_output;
 mod order;
@@ -24,7 +25,7 @@ pub use self::exhaustion::may_be_exhausted;
 pub use self::expectation::{Expectation, both_alternatives, one_of_for, proposed_one_of};
 pub use self::incremental::IncrementalJudge;
 use self::incremental::Revision;
-pub use self::missing_output::is_dead_letter;
+pub use self::missing_output::{is_dead_letter, reported_failure};
 pub use self::order::{SplitKey, is_unordered, ordered_tables, stale_writes_to};
 pub use self::prefix::check_omits_last_tokens;
 pub use self::rejection::wrongly_rejected_by;
@@ -44,7 +45,7 @@ pub enum Delivery {
     Delivered,
     Lost,
     Duplicated,
-    /// An output is missing, and the input is in another topic, such as a dead-letter topic.
+    /// An output reports its failure, or it is in another place, such as a dead-letter topic.
     Diverted,
     NotJudged(Reason),
 }
@@ -151,6 +152,8 @@ pub struct Judgment {
     pub changes: Vec<Change>,
     /// These are also among the problems.
     pub split_keys: Vec<SplitKey>,
+    /// The kinds of problem that the default claims forbid in this history.
+    pub harm: BTreeSet<Kind>,
     pub has_check_failed: bool,
     pub violated_invariant: Option<usize>,
     /// The inputs with two alternatives of `one-of`, or with an output for an aborted record of the
@@ -207,6 +210,7 @@ impl Judgment {
         }
         let is_violated = |kind: &Kind| {
             kind.bound(claims).is_some_and(|bound| self.count(*kind) > bound)
+                || (self.harm.contains(kind) && self.count(*kind) > 0)
                 || (*kind == Kind::Duplicated
                     && (self.has_aborted_output || !self.forbidden.is_empty()))
         };
@@ -381,6 +385,8 @@ struct Judge<'a> {
     /// The state is known only if the application has got the same inputs as without faults.
     has_same_inputs: bool,
     check_omits_last_tokens: bool,
+    /// From then on, the test itself has made Kafka deliver inputs again.
+    repeats_inputs_since: Instant,
 }
 
 impl<'a> Judge<'a> {
@@ -396,7 +402,12 @@ impl<'a> Judge<'a> {
         let mut pairs = history.inputs().iter().zip(baseline.history.inputs());
         let has_same_inputs =
             pairs.all(|(one, other)| one.failure().is_some() == other.failure().is_some());
+        let repetition = history.events.iter().find(|event| {
+            baseline.scope.intent.allows_repeated_inputs
+                && event.fault().is_some_and(|fault| fault.action.repeats_inputs())
+        });
         Judge {
+            repeats_inputs_since: repetition.map_or(Instant::FAR, |it| history.round_start(it.at)),
             judged,
             baseline,
             history,
@@ -412,6 +423,7 @@ impl<'a> Judge<'a> {
     fn run(&self, first: usize, verified: &mut [Option<Revision>]) -> Judgment {
         let Judge { baseline, history, .. } = *self;
         let mut judgment = Judgment::default();
+        let mut changed_constants = Vec::new();
         for (input, verified) in verified.iter_mut().enumerate().skip(first) {
             self.add_forbidden_output(input, &mut judgment);
             let revision = Some(Revision::of(history, input));
@@ -421,9 +433,15 @@ impl<'a> Judge<'a> {
             }
             let delivery = self.delivery(input, &mut judgment.problems);
             judgment.results.push(delivery);
-            if let Some(change) = self.change(input) {
-                judgment.add_change(change);
-            } else if delivery == Delivery::Delivered && self.judged == baseline.judged {
+            if reported_failure(baseline, history, input).is_some() {
+                continue;
+            }
+            let change = self.unfiltered_output(input).or_else(|| self.change(input));
+            let constants = self.changed_constants(input, change.is_some());
+            let is_unchanged = change.is_none() && constants.is_empty();
+            changed_constants.extend(constants);
+            change.into_iter().for_each(|change| judgment.add_change(change));
+            if is_unchanged && delivery == Delivery::Delivered && self.judged == baseline.judged {
                 *verified = revision;
             }
         }
@@ -434,6 +452,7 @@ impl<'a> Judge<'a> {
         judgment.problems.extend(order::reordered(baseline, history, first));
         judgment.problems.extend(order::reordered_rows(baseline, history, first, self.settled));
         self.compare_state(&mut judgment);
+        self.add_harm(first, changed_constants, &mut judgment);
         judgment.violated_invariant = bad_rows(history, self.settled).map(|rows| rows.invariant);
         if history.rest_failure().is_some()
             && judgment.violated_invariant.is_none()
@@ -525,6 +544,9 @@ impl<'a> Judge<'a> {
             None => has_same_inputs && change.input.is_none(),
         });
         changes.retain(|change| {
+            change.input.is_none_or(|input| reported_failure(baseline, history, input).is_none())
+        });
+        changes.retain(|change| {
             change.input.is_none_or(|input| {
                 let is_interchangeable = history.copies_of(input).len() > 1
                     || Expectation::of(baseline, history, input).normal.is_none();
@@ -584,6 +606,7 @@ impl<'a> Judge<'a> {
     fn counted_missing(&self, input: usize) -> Vec<Destination> {
         let Judge { baseline, history, .. } = *self;
         let mut missing = missing(baseline, history, input);
+        missing.retain(|table| !may_reuse_row(baseline, history, input, table));
         // A step counts only if no output shows the loss.
         let lacks_output = missing.iter().any(|destination| self.judged.contains(destination));
         let counted = if lacks_output { &self.judged } else { &baseline.steps };
@@ -604,12 +627,20 @@ impl<'a> Judge<'a> {
                 && !destination.topic().is_some_and(|topic| history.is_read(topic));
             if self.judged.contains(&destination) || is_alternative {
                 let at = trace.arrivals(&destination).into_iter().max().unwrap_or(trace.written);
-                problems.push(Problem { kind: Kind::Duplicated, input, destination, at });
-                delivery = Delivery::Duplicated;
+                let is_excused = destination.topic().is_some()
+                    && at >= self.repeats_inputs_since
+                    && !history.is_aborted(input);
+                if !is_excused {
+                    problems.push(Problem { kind: Kind::Duplicated, input, destination, at });
+                    delivery = Delivery::Duplicated;
+                }
             }
         }
         if delivery == Delivery::Delivered && history.is_aborted(input) {
             return Delivery::NotJudged(Reason::Aborted);
+        }
+        if reported_failure(baseline, history, input).is_some() {
+            return Delivery::Diverted;
         }
         let missing = self.counted_missing(input);
         if missing.is_empty() {
@@ -623,6 +654,22 @@ impl<'a> Judge<'a> {
         }
         delivery
     }
+}
+
+/// Returns whether an input may rightly have no row in a table that gets an equal row for each
+/// input without faults. It has its other outputs and met no failure, so those runs may be what is
+/// wrong.
+pub fn may_reuse_row(
+    baseline: &Baseline,
+    history: &History,
+    input: usize,
+    table: &Destination,
+) -> bool {
+    let trace = &history.inputs()[input];
+    let mut others = baseline.judged.iter().filter(|other| !baseline.equal_rows.contains(other));
+    baseline.equal_rows.contains(table)
+        && history.calls_of(input).all(|call| call.failure.is_none() || call.has_tokens())
+        && others.any(|other| !trace.arrivals(other).is_empty())
 }
 
 /// Returns whether a destination is for an outcome, so that it excuses no missing output.

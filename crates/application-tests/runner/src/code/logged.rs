@@ -10,7 +10,7 @@ use seedlog_sim_judge::tokens::{entity_number, may_have_token, token};
 use seedlog_sim_judge::trial::{Finished, Note};
 
 use super::{Place, frames, places_in};
-use crate::history::{EventKind, Name};
+use crate::history::{Event, EventKind, Name};
 use crate::logged_error::frames::TRACEBACK;
 use crate::logged_error::{self, Continuation, application_error, reports_error, without_numbers};
 
@@ -18,6 +18,7 @@ use crate::logged_error::{self, Continuation, application_error, reports_error, 
 const MAX_DELAY: Duration = Duration::from_secs(2);
 /// The longest time that it takes to print one error with its stack trace.
 const MAX_ENTRY_TIME: Duration = Duration::from_millis(500);
+const MIN_STACK_LINES: usize = 3;
 const MAX_ERRORS: usize = 2;
 const MAX_LINE_LENGTH: usize = 200;
 
@@ -194,6 +195,16 @@ impl<'a> TrialLog<'a> {
             entry.first().process == *exit.instance.name()
                 && entry.first().at + MAX_DELAY >= exit.at
         })
+    }
+
+    /// Returns the error and the place of the stack trace that an instance printed as it exited.
+    pub fn uncaught_error(&self, exit: &Event) -> Option<(String, Option<Place>)> {
+        let entry = self.errors.iter().rfind(|entry| {
+            let Note { process, at, .. } = entry.first();
+            let has_stack = entry.place.is_some() || entry.notes.len() >= MIN_STACK_LINES;
+            process == exit.instance.name() && *at + MAX_DELAY >= exit.at && has_stack
+        })?;
+        Some((application_error(&entry.lines())?, entry.place.clone()))
     }
 
     fn relevant_errors(&self, input: usize) -> Vec<&Entry<'a>> {

@@ -195,7 +195,8 @@ impl ClassTable {
 
     pub fn left_out(&self) -> Option<Row> {
         let names = self.names(ClassResult::LeftOut).join(", ");
-        (!names.is_empty()).then(|| ("left out", format!("{names}; --faults all runs every class")))
+        (!names.is_empty())
+            .then(|| ("left out", format!("{names}; every class runs without --faults and --skip")))
     }
 
     /// Returns the header and the rows. A row without results is shorter.

@@ -7,6 +7,7 @@ mod clock;
 mod code;
 mod conclusion;
 mod effects;
+mod health;
 mod invariants;
 mod network;
 mod page;
@@ -28,6 +29,7 @@ use seedlog_sim_run::delivery::counted;
 use seedlog_sim_run::run::{Verdict, shell_word};
 use serde_json::{Map, Value, json};
 
+use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::conclusion::Pass;
 use crate::coverage::{Coverage, Example};
@@ -35,7 +37,9 @@ use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, framework_name, out
 use crate::fault::{Class, Fault, describe_all};
 use crate::history::describe_duration;
 use crate::invariant::Condition;
+use crate::proposal::propose;
 use crate::resume::Resume;
+use crate::review::Review;
 use crate::search::{Finding, Reruns, Results, SearchError, Undecided};
 use crate::secrets::{HIDDEN, Redact, Secrets};
 use crate::spec::Test;
@@ -90,6 +94,7 @@ impl Totals {
             "invariants": invariants::json(results),
             "doubts": reasons.clone().map(ToString::to_string).collect::<Value>(),
             "doubt_ids": reasons.map(|reason| reason.id.name()).collect::<Value>(),
+            "health": health::json(results),
             "digest": results.digest,
             "clock": clock::json(test, results),
             "kafka": test.kafka,
@@ -138,6 +143,8 @@ pub struct Outcome {
     stacks: Vec<Note>,
     /// The table for a test file that accepts the finding.
     entry: Option<String>,
+    /// The line for a test file that states the finding as intended.
+    intent: Option<String>,
     /// The name of the invariant that the finding violates.
     invariant: Option<String>,
     name: String,
@@ -177,6 +184,7 @@ impl Outcome {
             leads: Vec::new(),
             stacks: Vec::new(),
             entry: None,
+            intent: None,
             invariant: None,
             name: test.name.clone(),
             inputs: test.origins.clone(),
@@ -213,7 +221,7 @@ impl Outcome {
         self.with_trial(test, &example.trial, example.faults(), facts)
     }
 
-    fn of_finding(test: &Settings, finding: &Finding) -> Outcome {
+    fn of_finding(test: &Settings, baseline: Option<&Baseline>, finding: &Finding) -> Outcome {
         let Finding { diagnosis, trial, faults, reruns, .. } = finding;
         let Diagnosis { violation, summary, cause, software, .. } = diagnosis;
         let code = CodeReport::new(finding);
@@ -266,6 +274,14 @@ impl Outcome {
         }
         outcome.rows.extend(diagnosis.interleaving.iter().map(race::row));
         outcome.rows.extend(clock::timing(finding));
+        let review = baseline.map(|baseline| Review::new(baseline, trial));
+        if let Some(proposal) = review.and_then(|review| propose(&review, diagnosis, faults)) {
+            let line = proposal.line();
+            let in_file =
+                if test.has_file { format!(", or add to [test]: {line}") } else { String::new() };
+            outcome.rows.push(("intent", format!("{proposal}{in_file}")));
+            outcome.intent = Some(line);
+        }
         outcome.rows.push(help(cause.id()));
         outcome.rows.extend(outcome.reason.map(|reason| help(reason.name())));
         outcome.advice_rows = outcome.rows.len();
@@ -365,8 +381,11 @@ impl Outcome {
     ) -> Result<Outcome, SearchError> {
         let pass = results.conclude(test);
         let Results { coverage, findings, undecided, sample, .. } = &results;
+        let baseline = results.baseline.as_ref();
         let (mut outcome, trial) = match (findings.first(), pass) {
-            (Some(finding), _) => (Outcome::of_finding(test, finding), Some(&finding.trial)),
+            (Some(finding), _) => {
+                (Outcome::of_finding(test, baseline, finding), Some(&finding.trial))
+            }
             (None, None) => {
                 let first = undecided.first().expect("the judge gives a pass or a reason");
                 let conclusion = Conclusion::Undecided(first.reason.id);
@@ -396,7 +415,7 @@ impl Outcome {
                 sample.as_ref().map(|it| &it.trial),
             ),
         };
-        if let Some(baseline) = results.baseline.as_ref().filter(|_| outcome.may_be_other_outcome())
+        if let Some(baseline) = baseline.filter(|_| outcome.may_be_other_outcome())
             && let Some(line) = trial.and_then(|trial| proposed_one_of(baseline, &trial.history))
         {
             let hint =
@@ -405,6 +424,13 @@ impl Outcome {
             outcome.advice_rows += 1;
             outcome.trial_rows += 1;
         }
+        if findings.is_empty() {
+            let rows = health::rows(&results);
+            let position = outcome.advice_rows;
+            outcome.advice_rows += rows.len();
+            outcome.trial_rows += rows.len();
+            outcome.rows.splice(position..position, rows);
+        }
         outcome.resume.clone_from(&results.resume);
         outcome.totals = Totals::new(test, &results, time);
         outcome.rows.extend(accept::rows(test, &results));
@@ -412,7 +438,9 @@ impl Outcome {
         let topics = results.topics.as_ref().and_then(|topics| topics.summary.clone());
         outcome.rows.extend(topics.map(|text| ("topics", text)));
         outcome.rows.extend(rows::overview(test, &results));
-        outcome.further.extend(findings.iter().skip(1).map(|it| Outcome::of_finding(test, it)));
+        outcome
+            .further
+            .extend(findings.iter().skip(1).map(|it| Outcome::of_finding(test, baseline, it)));
         if results.has_plan && outcome.verdict == Verdict::Violated && !test.keep_going {
             outcome.rows.push(("more", MORE.into()));
             outcome.shows_classes = false;
@@ -566,7 +594,7 @@ impl Outcome {
             };
             json.extend(object(json!({
                 "kind": kind, "count": count,
-                "invariant": self.invariant, "accept": self.entry,
+                "invariant": self.invariant, "accept": self.entry, "intent": self.intent,
                 "place": self.leads.iter().find_map(|lead| lead.place.as_ref()),
                 "places": self.leads.iter().map(Lead::json).collect::<Value>(),
                 "rows": diagnosis.bad_rows.as_ref().map(|bad| &bad.rows), "cause": cause.id(),
@@ -608,7 +636,8 @@ impl Redact for Outcome {
         self.leads.iter_mut().for_each(|lead| lead.hide(secrets));
         self.facts.iter_mut().for_each(|fact| fact.text.hide(secrets));
         self.inputs.iter_mut().for_each(|origin| origin.hide(secrets));
-        self.dependencies.iter_mut().chain(&mut self.entry).for_each(|text| text.hide(secrets));
+        self.dependencies.iter_mut().for_each(|text| text.hide(secrets));
+        self.entry.iter_mut().chain(&mut self.intent).for_each(|text| text.hide(secrets));
         if let Some(Finding { diagnosis, .. }) = &mut self.finding {
             diagnosis.explanation.hide(secrets);
             diagnosis.fix.hide(secrets);
@@ -645,6 +674,9 @@ fn judged_claims(test: &Settings, results: &Results) -> String {
         .filter(|claim| !is_check_only || matches!(claim.kind, Kind::Changed | Kind::Stuck));
     let mut claims: Vec<String> = judged.map(ToString::to_string).collect();
     claims.extend((is_check_only && test.has_check).then(|| "the check passes".into()));
+    if baseline.is_some_and(|baseline| baseline.scope.intent.forbids_harm) {
+        claims.push("no repeated or changed effect".into());
+    }
     let recovery = baseline.and_then(|baseline| baseline.scope.max_recovery);
     claims.extend(recovery.map(|time| format!("recovery <= {}", humantime::format_duration(time))));
     let invariants = baseline.into_iter().flat_map(|baseline| &baseline.scope.invariants);

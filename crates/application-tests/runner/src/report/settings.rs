@@ -42,6 +42,9 @@ pub struct Settings {
     /// The same in all shards of a test.
     #[serde(default)]
     pub digest: u64,
+    /// The hash of seedlog and of the application's source, in a shard.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub build: Option<u64>,
     /// Only a test that has just run can write replay files.
     #[serde(skip)]
     test: Option<Box<Test>>,
@@ -71,6 +74,7 @@ impl Settings {
             kafka: test.kafka.as_ref().map(|kafka| kafka.bootstrap.clone()),
             rerun_options: test.rerun_options(),
             digest: test.digest(),
+            build: (test.shard.count > 1).then(|| test.build()),
             test: Some(Box::new(test.clone())),
         }
     }

@@ -41,6 +41,8 @@ pub struct PlanResult {
     shards: u64,
     /// It is the same in all shards of one test.
     test: String,
+    #[serde(default)]
+    build: Option<String>,
     claims: String,
     skip: Vec<String>,
     named_classes: Option<String>,
@@ -65,6 +67,7 @@ impl PlanResult {
             shard: test.shard.index + 1,
             shards: test.shard.count,
             test: format!("{:016x}", test.digest),
+            build: test.build.map(|hash| format!("{hash:016x}")),
             claims: judged_claims(test, results),
             skip: test.skip.clone(),
             named_classes: test
@@ -136,12 +139,24 @@ impl ShardResult {
 
 /// A result is not a shard of the same test as the first.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "belongs to a different test; run all shards with the same version, commands, options and \
-     number of shards"
-)]
+#[error("{difference}")]
 pub struct ShardError {
     index: usize,
+    difference: Difference,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Difference {
+    #[error(
+        "belongs to a different test; run all shards with the same version, commands, options and \
+         number of shards"
+    )]
+    Test,
+    #[error(
+        "comes from a different build; run all shards with the same build of seedlog and the same \
+         files, and list generated files in .gitignore"
+    )]
+    Build,
 }
 
 impl ShardError {
@@ -206,7 +221,9 @@ pub fn merge_shards(results: &[ShardResult]) -> Result<MergedShards, ShardError>
     for (index, result) in results.iter().enumerate() {
         let PlanResult { test, shard, shards: count, .. } = &result.plan;
         if *test != first.test || *count != first.shards || !(1..=*count).contains(shard) {
-            return Err(ShardError { index });
+            return Err(ShardError { index, difference: Difference::Test });
+        } else if result.plan.build != first.build {
+            return Err(ShardError { index, difference: Difference::Build });
         }
         let known = shards.entry(result.plan.shard).or_insert(result);
         if result.own_verdict() > known.own_verdict() {
@@ -283,6 +300,7 @@ mod tests {
             shard: number,
             shards: 2,
             test: "a".into(),
+            build: None,
             claims: "lost = 0".into(),
             skip: Vec::new(),
             named_classes: None,

@@ -67,6 +67,9 @@ impl JudgedTrial<'_> {
         if let Some(suspect) = self.suspects.first() {
             results.first_failure.get_or_insert_with(|| suspect.describe_unconfirmed());
         }
+        if self.suspects.is_empty() && self.tolerated.is_empty() {
+            results.health.add(&self.review);
+        }
         let tolerated = self.tolerated.first().filter(|_| self.suspects.is_empty());
         coverage.add(&self.review, tolerated.map(|suspect| suspect.diagnosis.cause));
     }

@@ -3,6 +3,7 @@
 use super::normal::lacks_server;
 use super::{Results, Search, SearchError, Undecided};
 use crate::baseline::{Baseline, late_inputs, outputs_of};
+use crate::blind_spots::undeclared_filter;
 use crate::call::CallError;
 use crate::history::Destination;
 use crate::inputs::Inputs;
@@ -209,8 +210,9 @@ impl Search<'_> {
         }
         let runs = lock(&self.monitor.normal_runs).clone();
         let best = self.choose_form(first)?;
-        if best.baseline.is_none() {
-            self.find_random_loss(&runs);
+        // Both runs may have lost the same input by chance.
+        if best.baseline.as_ref().is_none_or(|baseline| undeclared_filter(baseline).is_some()) {
+            self.find_random_loss(runs)?;
         }
         Ok(best)
     }

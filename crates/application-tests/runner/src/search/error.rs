@@ -9,7 +9,7 @@ use crate::dependency::DependencyError;
 use crate::fault::InvalidFault;
 use crate::inputs::InputError;
 use crate::process::ProcessError;
-use crate::spec::SpecError;
+use crate::spec::{SpecError, Totals};
 use crate::trial::Fatal;
 
 #[derive(Debug, thiserror::Error)]
@@ -69,6 +69,9 @@ pub enum SearchError {
     /// The results so far are discarded, and the test begins again with these outputs.
     #[error("the application writes files; pass --output-file {}", .0.join(" --output-file "))]
     OutputFiles(Vec<String>),
+    /// The results so far are discarded, and the test begins again with or without `changed=0`.
+    #[error("the outputs may be totals; pass --claim changed=0")]
+    Totals(Totals),
     #[error("the test was interrupted")]
     Interrupted,
     #[error("a trial panicked, which is a bug in seedlog")]

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use seedlog::collections::CompactSort as _;
 
@@ -22,7 +22,7 @@ use crate::blind_spots::{blind_spots, unjudged_order, untested_rules};
 use crate::claim::{Kind, highest_bound};
 use crate::coverage::{Coverage, Extent, Status};
 use crate::fault::{Fault, describe_all};
-use crate::plan::{Case, Plan};
+use crate::plan::{Case, Plan, Position};
 use crate::report::{describe_requests, describe_rounds, number};
 use crate::resume::Resume;
 use crate::trial::{Context, Finished, Job, Miss, Schedule, Seed, State, run_with_faults};
@@ -33,6 +33,10 @@ use crate::verdict::Violation;
 /// After a failure, how long the more promising cases before it may go on. One of them may have a
 /// simpler cause.
 const GRACE: Duration = Duration::from_secs(3);
+
+/// With the two runs without faults, a pass then misses a bug in one start of three with a
+/// probability below 1%.
+const MIN_STARTS: usize = 10;
 
 /// The failure that a search confirms next.
 #[derive(Clone, Copy)]
@@ -318,6 +322,9 @@ impl Search<'_> {
                 break;
             }
             suspects = self.run_cases(&exploration, &mut dismissed, results)?;
+            if suspects.is_empty() && results.findings.is_empty() {
+                suspects = self.run_further_starts(&exploration, results)?;
+            }
             if suspects.is_empty() {
                 break;
             }
@@ -333,7 +340,10 @@ impl Search<'_> {
         results.undecided.extend(dismissed.limits.into_iter().map(|limit| limit.undecided));
         let named = if test.names_classes() { &test.classes[..] } else { &[] };
         let next = resume.after(&results.coverage, planned, named);
-        results.resume = Some(next).filter(Resume::has_finished_case);
+        if next.has_finished_case() && (self.console.is_interrupted)() {
+            let started = SystemTime::now() - self.started.elapsed();
+            results.resume = Some(next.for_files(test.installed_files(Some(started))));
+        }
         self.conclude(baseline, reasons, results);
         Ok(())
     }
@@ -343,16 +353,17 @@ impl Search<'_> {
         let test = self.context.test;
         let start = Resume::start(test.digest(), &plan.cases);
         let Some(given) = &test.resume else { return start };
-        if !given.has_same_plan(&start) {
+        if !given.has_same_plan(&start.clone().for_files(test.installed_files(None))) {
             (self.console.line)(
-                "note: the options or the plan have changed, so --resume leaves out nothing",
+                "note: the application's files, the options or the plan have changed, so the \
+                 search starts again",
             );
             return start;
         }
         results.resumed = given.remove_from(&mut plan.cases);
         let faults = counted(number(results.resumed), "fault");
         (self.console.line)(&format!("continuing without the {faults} that were tested earlier"));
-        given.clone()
+        given.clone().with_plan_of(&start)
     }
 
     /// Adds the reasons why a finished search cannot hold.
@@ -448,6 +459,33 @@ impl Search<'_> {
             (faults.iter().any(Fault::is_long), has_workload(faults), suspect.id())
         });
         Ok(suspects)
+    }
+
+    /// Adds trials without faults to a search that has started the application only a few times.
+    fn run_further_starts(
+        &self,
+        exploration: &Exploration<'_>,
+        results: &mut Results,
+    ) -> Result<Vec<Suspect>, SearchError> {
+        let baseline = exploration.baseline;
+        let job = Job { id: Job::UNPLANNED, case: Case::new(Vec::new(), Position::Middle, true) };
+        let is_cheap = self.context.clock.is_simulated() && !baseline.has_slow_start();
+        for index in 0..MIN_STARTS {
+            if !is_cheap || results.starts >= MIN_STARTS || lock(&exploration.coverage).trials == 0
+            {
+                break;
+            }
+            let seed = Seed::of_further_start(exploration.seed, index);
+            let activity = "starting the application with further seeds";
+            let rounds = [job.clone()].into();
+            let trial = self.run_rounds(baseline, &rounds, seed, activity, self.deadline)?;
+            let Some(trial) = trial else { break };
+            if let suspects @ [_, ..] = &self.record(exploration, &trial, results)[..] {
+                results.starts = MIN_STARTS;
+                return Ok(suspects.to_vec());
+            }
+        }
+        Ok(Vec::new())
     }
 
     /// Returns whether the number of inputs explains a failure. This may take a trial.

@@ -12,6 +12,11 @@ use crate::process::lock;
 use crate::trial::{Context, End, Finished};
 use crate::undecided::UndecidedReason;
 
+/// The baseline has the seeds before it.
+const FIRST_FURTHER_SEED: usize = 2;
+/// A loss in one start of three shows again in these runs with a probability of 99.7%.
+const MAX_SEEDS: usize = 16;
+
 impl Finding {
     pub fn without_faults(
         failure: Failure<'_>,
@@ -88,14 +93,22 @@ impl Search<'_> {
         Ok(self.keep_finding(fault_free::find(&runs, &self.context.test.judged_scope()), &runs))
     }
 
-    /// Looks for a loss in runs that have given no baseline.
-    pub(super) fn find_random_loss(&self, runs: &[Finished]) {
-        if lock(&self.monitor.finding).is_none() {
-            self.keep_finding(
-                fault_free::random_loss(runs, &self.context.test.judged_scope()),
-                runs,
-            );
+    /// Looks for a loss that only some runs have. If one may have it, further seeds decide.
+    pub(super) fn find_random_loss(&self, mut runs: Vec<Finished>) -> Result<(), SearchError> {
+        let scope = self.context.test.judged_scope();
+        let mut seeds = (FIRST_FURTHER_SEED..MAX_SEEDS).step_by(2);
+        while lock(&self.monitor.finding).is_none()
+            && !self.keep_finding(fault_free::random_loss(&runs, &scope), &runs)
+            && self.has_time()
+            && runs.iter().any(fault_free::may_lose_at_random)
+            && let Some(first) = seeds.next()
+        {
+            if first == FIRST_FURTHER_SEED {
+                (self.console.line)("an input had no output in one run; trying further seeds");
+            }
+            runs.extend(self.run_with_seeds(self.context.clock, first..first + 2)?);
         }
+        Ok(())
     }
 
     /// Notes the failures without faults that prove no violation.

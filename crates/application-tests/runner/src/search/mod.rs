@@ -20,6 +20,7 @@ mod explore;
 mod fallback;
 mod fault_free;
 mod first_run;
+mod health;
 mod kafka;
 mod measure;
 mod monitor;
@@ -34,6 +35,7 @@ mod shrink;
 mod start_cache;
 pub(crate) mod thread_race;
 mod topic_names;
+mod totals;
 
 use std::cell::{Cell, RefCell};
 use std::sync::Mutex;
@@ -55,7 +57,7 @@ use crate::plan::validate;
 use crate::process::{Workspace, lock};
 use crate::report::{Outcome, describe_baseline};
 use crate::secrets::Secrets;
-use crate::spec::{DirectServers, Isolation, Test};
+use crate::spec::{DirectServers, Isolation, Test, Totals};
 use crate::trial::{Context, Seed, Shared, run_setup};
 use crate::undecided::ReasonId;
 pub use accept::{failed_call, is_acceptable};
@@ -388,6 +390,15 @@ fn test_topics(
     if let Err(SearchError::OutputFiles(files)) = attempt {
         let test = &with_output_files(context.test, files, console);
         return test_topics(&Context { test, ..*context }, mode, console, started, choice);
+    } else if let Err(SearchError::Totals(totals)) = attempt {
+        (console.line)(if totals == Totals::Compared {
+            "some outputs have no token, and may be totals; comparing them, as --claim changed=0 does"
+        } else {
+            "their values cannot be compared; continuing without that claim"
+        });
+        let test = &context.test.with_totals(totals);
+        let inputs = &crate::inputs::build(test, context.workspace)?;
+        return test_topics(&Context { test, inputs, ..*context }, mode, console, started, choice);
     }
     let adapt::Attempt { inputs, mut results, .. } = attempt?;
     if let Some(choice) = choice {
@@ -493,6 +504,9 @@ fn run_phases(
     };
     let mut attempt =
         search.run_without_competition().inspect_err(|_| search.note_unexplained_failures())?;
+    if replayed.is_none() && search.may_adapt() {
+        attempt.check_totals(test)?;
+    }
     if let Some(finding) = lock(&search.monitor.finding).take() {
         search.compare_with_record(&finding.trial);
         attempt.results = Results {

@@ -4,6 +4,7 @@
 //! clock changes the outputs. If it does not, the baseline depends only on the two seeded runs.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -18,7 +19,7 @@ use crate::baseline::{Baseline, Timing, Unrepeatable};
 use crate::call::Call;
 use crate::clock::ClockKind;
 use crate::coverage::Example;
-use crate::fault_free::{expects_fixed_inputs, random_loss};
+use crate::fault_free::{expects_fixed_inputs, random_loss, retries_in_vain};
 use crate::history::Destination;
 use crate::obstacle::{Failure, unused_dependency};
 use crate::rules::names::may_have_state;
@@ -143,7 +144,10 @@ impl Search<'_> {
             runs = self.run_with_clock(clock, 2)?;
         }
         let is_decided = |run: &Finished| {
-            lacks_server(run) || self.waits_long(run) || run.history.evaluations.violation.is_some()
+            lacks_server(run)
+                || self.waits_long(run)
+                || retries_in_vain(run)
+                || run.history.evaluations.violation.is_some()
         };
         let has_settled = runs.iter().any(|run| run.end == End::Settled);
         // The search that has recorded a trial has compared the clocks.
@@ -171,6 +175,15 @@ impl Search<'_> {
         clock: ClockKind,
         times: usize,
     ) -> Result<Vec<Finished>, SearchError> {
+        self.run_with_seeds(clock, 0..times)
+    }
+
+    /// Does the same with the seeds that have some indexes.
+    pub(super) fn run_with_seeds(
+        &self,
+        clock: ClockKind,
+        seeds: Range<usize>,
+    ) -> Result<Vec<Finished>, SearchError> {
         let monitor = self.monitor;
         let context = self.context;
         let deadline = self.deadline;
@@ -181,12 +194,13 @@ impl Search<'_> {
             (context.workspace.is_interrupted)() || Instant::now() >= deadline.min(*lock(&too_late))
         };
         let trial = |index: usize, is_aborted: &dyn Fn() -> bool| {
-            let context = Context { clock, seed: Seed::without_faults(index), ..*context };
+            let seed = Seed::without_faults(seeds.start + index);
+            let context = Context { clock, seed, ..*context };
             let run =
                 run_without_faults(&context, is_aborted, &|hint| *lock(&latest_hint) = Some(hint));
             monitor.accept(run.map_err(|fatal| search_error(&context, fatal))?)
         };
-        let work = Repetition::new(times, &should_stop, &trial);
+        let work = Repetition::new(seeds.len(), &should_stop, &trial);
         let mut runs = Vec::new();
         let printed = Mutex::new(Vec::new());
         let started_at = Instant::now();

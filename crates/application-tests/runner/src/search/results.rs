@@ -8,6 +8,7 @@ use seedlog_sim_judge::trial::Runtime;
 use serde::{Deserialize, Serialize};
 
 use super::accept::Matches;
+use super::health::Health;
 use super::{Measurement, Suspect, Times};
 use crate::baseline::Baseline;
 use crate::clock::ClockKind;
@@ -18,6 +19,7 @@ use crate::diagnosis::Diagnosis;
 use crate::digest::Digest;
 use crate::discovery::{TopicChoice, TopicsSeen};
 use crate::fault::Fault;
+use crate::history::EventKind;
 use crate::report::Settings;
 use crate::resume::Resume;
 use crate::scope::Scope;
@@ -104,6 +106,8 @@ pub struct Results {
     pub has_fixed_check: bool,
     /// The IDs of the trials in the coverage, in the order in which they were added.
     pub counted: Vec<usize>,
+    /// The number of instances that those trials have started.
+    pub starts: usize,
     /// The digest of those trials.
     pub digest: Option<Digest>,
     /// Why faults or topics were not tested.
@@ -127,6 +131,7 @@ pub struct Results {
     pub findings: Vec<Finding>,
     /// The entries of `accept` that a violation has matched.
     pub accepted: Matches,
+    pub health: Health,
     pub undecided: Vec<Undecided>,
     /// A trial to show if the test holds.
     pub sample: Option<Example>,
@@ -143,6 +148,8 @@ pub struct Results {
 impl Results {
     pub(super) fn add_trial(&mut self, trial: &Finished) {
         self.counted.push(trial.id);
+        self.starts +=
+            trial.history.events.iter().filter(|it| it.kind == EventKind::Started).count();
         match (&mut self.digest, trial.observations.clock.digest) {
             (Some(all), Some(next)) => all.add(next.0),
             (all, next) => *all = all.or(next),

@@ -19,11 +19,10 @@ const AT_COMMITS: [Class; 3] = [Class::Crashes, Class::Errors, Class::Outages];
 const DEFAULT_BROKERS: u32 = 3;
 
 #[derive(Debug, thiserror::Error)]
-pub enum InvalidSkip {
-    #[error("skip: {0:?} is a class of faults; name the other classes with --faults")]
-    Class(String),
-    #[error("skip: {name:?} is neither a fault nor a known cause; {hint}")]
-    Unknown { name: String, hint: String },
+#[error("skip: {name:?} is neither a fault, a class of faults nor a known cause; {hint}")]
+pub struct InvalidSkip {
+    name: String,
+    hint: String,
 }
 
 /// What `--skip` names.
@@ -40,8 +39,10 @@ impl Skipped {
         let causes = known_causes();
         let actions = Action::VARIANTS;
         let mut skipped = Skipped::default();
-        // `stuck` has removed its claim from the test.
-        for name in names.iter().filter(|name| *name != Kind::Stuck.key()) {
+        // The test already lacks these classes, and the claim `stuck`.
+        let mut applied = Vec::from_iter(Class::VARIANTS.iter().map(|class| class.name()));
+        applied.push(Kind::Stuck.key());
+        for name in names.iter().filter(|name| !applied.contains(&name.as_str())) {
             if name == LONG_FAULTS {
                 skipped.long_faults = true;
             } else if name == CHAINS {
@@ -50,14 +51,12 @@ impl Skipped {
                 skipped.actions.push(*action);
             } else if let Some(cause) = causes.iter().find(|cause| cause.id() == name) {
                 skipped.causes.push(*cause);
-            } else if Class::VARIANTS.iter().any(|class| class.name() == name) {
-                return Err(InvalidSkip::Class(name.clone()));
             } else {
                 let mut known: Vec<&str> = actions.iter().map(|action| action.name()).collect();
                 known.extend(causes.iter().map(|cause| cause.id()));
-                known.extend([Kind::Stuck.key(), LONG_FAULTS, CHAINS]);
+                known.extend(applied.into_iter().chain([LONG_FAULTS, CHAINS]));
                 let hint = cause_hint(name, &known);
-                return Err(InvalidSkip::Unknown { name: name.clone(), hint });
+                return Err(InvalidSkip { name: name.clone(), hint });
             }
         }
         Ok(skipped)

@@ -11,6 +11,16 @@ use crate::claim::{Claim, Kind};
 
 const RECOVERY: &str = "recovery";
 
+/// Whether a test with the default claims compares totals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Totals {
+    Unexamined,
+    /// The test has added the claim.
+    Compared,
+    /// That has not helped.
+    Incomparable,
+}
+
 /// The values of `--claim`.
 #[derive(Default)]
 pub struct Options {

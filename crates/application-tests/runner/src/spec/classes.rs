@@ -19,12 +19,9 @@ pub enum UnknownClass {
     Other { name: String, hint: String },
 }
 
-/// Returns the named classes in the order of the report, or else the default ones.
-pub fn parse(names: &[String]) -> Result<Vec<Class>, UnknownClass> {
-    if names.is_empty() {
-        return Ok(Class::DEFAULT.to_vec());
-    }
-    let mut classes = Vec::new();
+/// Returns the named classes, or else all, without the skipped ones and in the order of the report.
+pub fn parse(names: &[String], skipped: &[String]) -> Result<Vec<Class>, UnknownClass> {
+    let mut classes = if names.is_empty() { Class::VARIANTS.to_vec() } else { Vec::new() };
     for name in names.iter().flat_map(|list| list.split(',')).map(str::trim) {
         match Class::VARIANTS.iter().find(|class| class.name() == name) {
             Some(class) => classes.push(*class),
@@ -32,6 +29,7 @@ pub fn parse(names: &[String]) -> Result<Vec<Class>, UnknownClass> {
             None => return Err(unknown(name)),
         }
     }
+    classes.retain(|class| skipped.iter().all(|name| name != class.name()));
     classes.sort_unstable();
     classes.dedup();
     Ok(classes)

@@ -13,6 +13,7 @@ use super::trial::RecordedTrial;
 use super::upgrade::{Upgrade, Words};
 use super::{ContainerOptions, Process, SearchOptions, SetupJob, Spec, Test, dotenv, is_url};
 use crate::claim::Kind;
+use crate::diagnosis::Cause;
 use crate::fault::Fault;
 use crate::resume::Resume;
 use crate::secrets::{
@@ -336,7 +337,12 @@ impl Test {
         let spec = Spec { fault: Some(faults.to_vec()), allow_remote: false, ..self.spec.clone() };
         let directory = &self.application_directory;
         let mut options = self.options.clone();
-        options.skip.retain(|name| name == Kind::Stuck.key());
+        // These say what is right. The others only choose the faults and the findings of a search.
+        options
+            .skip
+            .retain(|name| [Kind::Stuck.key(), Cause::BlockedByBadRecord.id()].contains(&&**name));
+        options.allow_repeated_inputs = self.intent.allows_repeated_inputs
+            && faults.iter().any(|fault| fault.action.repeats_inputs());
         // The file must also work with --kafka, and on a system without the simulated clock.
         options.clock = options.clock.filter(|clock| !clock.is_simulated());
         if trial.is_some() {

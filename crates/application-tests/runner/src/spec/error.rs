@@ -18,6 +18,10 @@ use crate::secrets::UnreadableFile;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SpecError {
+    #[error(transparent)]
+    Filtered(#[from] crate::intent::InvalidInputSet),
+    #[error(transparent)]
+    Diverted(#[from] crate::intent::InvalidFailureValue),
     #[error("an image always runs in isolation; remove --no-isolation")]
     ImageWithoutIsolation,
     #[error("writable: {}: {source}; create it first, or name its directory", path.display())]

@@ -51,6 +51,7 @@ impl Test {
             has_reset: self.spec.reset.is_some(),
             invariants: self.queries.iter().map(|query| query.invariant.clone()).collect(),
             max_recovery: self.max_recovery,
+            intent: self.intent.clone(),
             one_of: self.options.one_of.clone(),
             chosen_statuses: self
                 .spec

@@ -48,7 +48,8 @@ impl SearchOptions {
         self.container.make_paths_absolute();
         let has_setup = self.setup.is_some();
         merge_fields!(self, file:
-            accept, clock, env_file, exact, ignore_call, ignore_error, ignore_file, ignore_process,
+            accept, allow_duplicates, allow_repeated_inputs, clock, diverted, env_file, exact,
+            filtered, identical_outputs, ignore_call, ignore_error, ignore_file, ignore_process,
             ignore_topic, invariant, isolate, keep_going, liveness, no_isolation, one_of,
             output_file, plain_start, reruns, s3, schedule_seed, scram_password, setup,
             setup_timeout, skip, start_time, step, trial, upgrade, writable;

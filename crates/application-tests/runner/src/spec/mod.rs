@@ -17,6 +17,7 @@ mod format;
 mod hosts;
 mod images;
 mod inspection;
+mod intent;
 mod invariants;
 mod isolation;
 mod judging;
@@ -52,6 +53,7 @@ use seedlog_sim_live::{Setup, server_settings};
 use seedlog_sim_world::value::parse_duration;
 
 pub use self::accept::Accepted;
+pub use self::claims::Totals;
 use self::container::name_of_image;
 pub use self::container::{ContainerOptions, InvalidContainer, SetupJob, Volume, VolumeSource};
 pub use self::dependency::{BULK_FAILURE, Backend, Effect, Route, Service, is_url, resolve};
@@ -84,6 +86,7 @@ use crate::debugger::Debugger;
 use crate::diagnosis::Cause;
 use crate::fault::Class;
 use crate::history::Destination;
+use crate::intent::Intent;
 use crate::plan::Shard;
 use crate::recording::Recorder;
 use crate::resume::Resume;
@@ -201,6 +204,8 @@ pub struct Test {
     pub outputs: Vec<TopicName>,
     pub(crate) claims: Vec<Claim>,
     pub(crate) max_recovery: Option<Duration>,
+    pub(crate) intent: Intent,
+    pub(crate) totals: Totals,
     pub(crate) classes: Vec<Class>,
     pub budget: Duration,
     pub(crate) extent: Extent,
@@ -380,8 +385,15 @@ fn parse(setup: &Setup, overrides: &[String]) -> Result<Text, SpecError> {
     Ok(Text::parse_scenario(&setup.file, &setup.text, overrides)?)
 }
 
-/// Lets the faults of a replay file apply to another command.
-fn aim_faults_at(spec: &mut Spec, process: &str) {
+/// The user's shell takes precedence over a file.
+fn without_inherited(mut variables: Variables) -> Variables {
+    variables.retain(|name, _| std::env::var_os(name).is_none());
+    variables
+}
+
+/// Lets the faults of a replay file apply to another command, if that is the only process.
+fn aim_faults_at(spec: &mut Spec, processes: &[Process]) {
+    let [Process { name: process, .. }] = processes else { return };
     for fault in spec.fault.iter_mut().flatten() {
         fault.process = process.into();
         fault.other.iter_mut().for_each(|other| other.process = process.into());
@@ -453,12 +465,9 @@ impl Test {
         stores::check(&spec, &options)?;
         let directory = spec.directory.clone().unwrap_or_else(|| ".".into());
         let files = dotenv::EnvFiles::read(&options.env_file, &directory, options.has_images())?;
-        let mut file_variables = files.variables.clone();
-        file_variables.retain(|name, _| std::env::var_os(name).is_none());
+        let file_variables = without_inherited(files.variables.clone());
         environment::check_variables(&spec, &options, &file_variables)?;
-        if let [only] = &processes[..] {
-            aim_faults_at(&mut spec, &only.name);
-        }
+        aim_faults_at(&mut spec, &processes);
         setup.overrides = [claimed.overrides, spec.set.clone()].concat();
         let own_cluster = setup.text.clone();
         let transport = steps::transport(&spec, &options.step)?;
@@ -505,7 +514,9 @@ impl Test {
             shard: Shard::new(0, 1),
             max_recovery: claimed.recovery,
             claims: claims::combine(&cluster.claims, claimed.changed.or(changed), &options.skip)?,
-            classes: classes::parse(&options.faults)?,
+            classes: classes::parse(&options.faults, &options.skip)?,
+            intent: intent::parse(&spec, &options, !cluster.claims.is_empty())?,
+            totals: Totals::Unexamined,
             liveness: Liveness::parse(&options)?,
             setup_timeout: duration("setup-timeout", options.setup_timeout.as_ref(), 600)?,
             own_cluster,

@@ -17,7 +17,7 @@ use crate::clock::ClockKind;
 use crate::fault::Fault;
 
 const FAULTS_HELP: &str = "\
-The classes of faults to test, such as `load,deploys`, or `all` [default: the first six]
+The classes of faults to test, such as `load,deploys` [default: all]
 
 load         steady input, backlogs, large and compressed batches
 deploys      SIGTERM, rolling replacement, scaling, broker restarts
@@ -44,9 +44,9 @@ pub struct Spec {
     #[arg(long, value_name = "TOPIC", value_delimiter = ',')]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub output: Vec<String>,
-    /// What must hold: `lost=0`, `duplicated=0`, `reordered=0` or `changed=0` [default: lost=0].
-    /// `stuck=0` also applies, unless --skip names it. `recovery<=60s` limits the time to catch up
-    /// after a fault.
+    /// What must hold: `lost=0`, `duplicated=0`, `reordered=0` or `changed=0`. `stuck=0` also
+    /// applies, unless --skip names it. `recovery<=60s` limits the time to catch up after a fault
+    /// [default: no loss, no repeated effect in a store or an API, no changed content, no stall].
     #[arg(long, value_name = "CLAIM=BOUND", value_delimiter = ',')]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub claim: Vec<String>,
@@ -302,7 +302,7 @@ pub struct SearchOptions {
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub output_file: Vec<String>,
     /// The classes of faults to test: load, deploys, races, crashes, errors, outages, bad-records,
-    /// operations or all [default: the first six].
+    /// operations or all [default: all].
     #[arg(long, value_name = "CLASS", value_delimiter = ',', long_help = FAULTS_HELP)]
     #[serde(deserialize_with = "one_or_many", skip_serializing)]
     pub faults: Vec<String>,
@@ -310,11 +310,34 @@ pub struct SearchOptions {
     #[arg(long)]
     #[serde(skip_serializing)]
     pub keep_going: bool,
-    /// Leave out a kind of fault, such as `pause`, `chains` or `long-faults`, a known cause, such
-    /// as `acks`, or the claim `stuck`. `sim describe` lists the faults and the causes.
+    /// Leave out a kind or a class of faults, such as `pause`, `long-faults` or `operations`, a
+    /// known cause, such as `acks`, or the claim `stuck`. `sim describe` lists their names.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub skip: Vec<String>,
+    /// The inputs that rightly have no output, by their numbers from 1, such as `2,5-7`. `3-199/4`
+    /// is every fourth from 3 to 199.
+    #[arg(long, value_name = "NUMBERS")]
+    pub filtered: Option<String>,
+    /// A value with which an output reports that its input has failed, such as
+    /// `receipts:status=failed`. That input is then neither lost nor changed. Can be repeated.
+    #[arg(long, value_name = "OUTPUT:FIELD=VALUE")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub diverted: Vec<String>,
+    /// A table, a route such as 'api POST /events', or `sink`, in which the default claims allow an
+    /// input to have its effect twice. Can be repeated.
+    #[arg(long, value_name = "OUTPUT")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub allow_duplicates: Vec<String>,
+    /// An output in which identical records, rows or calls are intended even without faults. Can be
+    /// repeated.
+    #[arg(long, value_name = "OUTPUT")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub identical_outputs: Vec<String>,
+    /// Whether `repeated-input` and `expire-offsets` may cause duplicates in a topic.
+    #[arg(skip)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allow_repeated_inputs: bool,
     /// A topic that is not an output, such as one for metrics. For a topic of --output, only the
     /// records that belong to no input are ignored.
     #[arg(long, value_name = "TOPIC", value_delimiter = ',')]

@@ -256,7 +256,7 @@ fn classes_of(value: &str) -> Result<Vec<Class>, String> {
 
 #[test]
 fn faults_chooses_classes() {
-    assert_eq!(test_of(spec()).unwrap().classes, Class::DEFAULT);
+    assert_eq!(test_of(spec()).unwrap().classes, <Class as strum::VariantArray>::VARIANTS);
     assert_eq!(classes_of("['deploys', 'load', 'load']").unwrap(), [Class::Load, Class::Deploys]);
     assert_eq!(classes_of("'load, errors'").unwrap(), [Class::Load, Class::Errors]);
     assert_eq!(classes_of("'all'").unwrap().len(), 8);

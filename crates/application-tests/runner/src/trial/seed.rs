@@ -10,6 +10,7 @@ use seedlog_scheduler::random::derive;
 const VARIANTS: u64 = 500_000_000;
 const SEARCH: u64 = 1;
 const RERUNS: u64 = 2;
+const FURTHER_STARTS: u64 = 3;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Seed(pub u32);
@@ -30,6 +31,10 @@ impl Seed {
 
     pub fn of_search(test_seed: u64, index: usize) -> Seed {
         Seed::new(derive(test_seed, SEARCH), index, true)
+    }
+
+    pub fn of_further_start(test_seed: u64, index: usize) -> Seed {
+        Seed::new(derive(test_seed, FURTHER_STARTS), index, false)
     }
 
     /// The first has no long delays, so that its trial survives small changes to the application.

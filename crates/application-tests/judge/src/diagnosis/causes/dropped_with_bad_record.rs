@@ -23,7 +23,8 @@ pub fn find(evidence: &Evidence<'_>, loss: &Loss<'_>) -> Option<Explanation> {
     let bad = earlier.min_by_key(|bad| (bad.partition != *of, bad.offset.abs_diff(offset)))?;
     let first = evidence.history.bad_records().next()?.at;
     let is_skipped = loss.attempts.is_empty() && !evidence.was_interrupted(by);
-    let has_no_other_reason = evidence.has_only_bad_records() && has_recovered_from(evidence, loss);
+    let has_no_other_reason =
+        evidence.has_only_bad_records(&[]) && has_recovered_from(evidence, loss);
     let is_explained = is_skipped
         && has_no_other_reason
         && evidence.were_all_lost(loss, |time| first <= *time.end());

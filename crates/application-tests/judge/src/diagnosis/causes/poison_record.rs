@@ -3,6 +3,7 @@
 use super::{Definition, Hooks};
 use crate::diagnosis::stuck::Blocked;
 use crate::diagnosis::{Cause, Evidence, Explanation};
+use crate::fault::Class;
 use crate::history::CommitIndex;
 
 pub const DEFINITION: Definition = Definition {
@@ -35,7 +36,7 @@ pub fn find(
             && next.is_some_and(|next| hang.inputs.contains(&next))
     })?;
     evidence
-        .has_only_bad_records()
+        .has_only_bad_records(&[Class::Deploys])
         .then(|| Explanation::new(Cause::BlockedByBadRecord, instance).with_bad_record(bad))
 }
 
@@ -43,11 +44,18 @@ pub fn find(
 mod tests {
     use crate::diagnosis::Cause::BlockedByBadRecord;
     use crate::diagnosis::causes::tests::{Example, stuck};
-    use crate::fault::Action::MalformedRecord;
+    use crate::fault::Action::{BrokerRestart, MalformedRecord};
     use crate::fixtures::copier;
     use crate::history::ExtraKind;
 
-    pub const EXAMPLES: &[Example] = &[stuck(BlockedByBadRecord, copier, |app| {
-        app.fault(MalformedRecord).extra(ExtraKind::Bad).handle(0..2).hang()
-    })];
+    pub const EXAMPLES: &[Example] = &[
+        stuck(BlockedByBadRecord, copier, |app| {
+            app.fault(MalformedRecord).extra(ExtraKind::Bad).handle(0..2).hang()
+        }),
+        // The fault of an earlier round does not hide the cause.
+        stuck(BlockedByBadRecord, copier, |app| {
+            app.fault(BrokerRestart).next_round();
+            app.fault(MalformedRecord).extra(ExtraKind::Bad).handle(0..2).fetch(2..4).hang()
+        }),
+    ];
 }

@@ -2,6 +2,7 @@
 
 use super::{Definition, Hooks};
 use crate::call::Call;
+use crate::content::Change;
 use crate::diagnosis::dependency::{FailedCall, Unwritten};
 use crate::diagnosis::fix::{FixContext, NEXT_COMMIT};
 use crate::diagnosis::loss::Loss;
@@ -86,6 +87,19 @@ fn refine_fix(context: &FixContext<'_>, fix: &mut String) {
              committing; {NEXT_COMMIT}"
         );
     }
+}
+
+/// Explains an output with another value by a call for its input that has never succeeded.
+pub fn of_change(history: &History, change: &Change) -> Option<Explanation> {
+    let input = change.input?;
+    let calls = || history.calls_of(input);
+    let has_succeeded = |call: &Call| {
+        calls().any(|other| other.operation == call.operation && other.failure.is_none())
+    };
+    let failed = calls().rfind(|call| call.at <= change.at && !has_succeeded(call))?;
+    let advice =
+        "do not continue with a default value: repeat the call, or stop without committing";
+    Some(Explanation::at_call(Cause::SwallowedError, failed).with_advice(advice))
 }
 
 #[cfg(test)]

@@ -49,8 +49,6 @@ pub struct Shapes {
     max_inputs_at_shutdown: u64,
     can_pad: bool,
     accepts_partitions: bool,
-    /// librdkafka is known to commit past unread transactional input when it gives up a partition.
-    avoids_markers: bool,
 }
 
 impl Shapes {
@@ -61,8 +59,6 @@ impl Shapes {
                 .at_receiver(action)
                 .filter(|fault| is_chosen && planner.obstacle(fault).is_none())
         };
-        let has_librdkafka =
-            planner.baseline.history.signatures.values().any(|client| client.is_librdkafka());
         let is_only_class = planner.scope.classes == [Class::Load];
         let small = number(BacklogLimits::SMALL.size(planner.baseline));
         // A recovery includes the work on the backlog.
@@ -81,7 +77,6 @@ impl Shapes {
             max_inputs_at_shutdown: small,
             can_pad: planner.has_input_topics(),
             accepts_partitions: planner.accepts_partitions(),
-            avoids_markers: has_librdkafka && planner.scope.avoids_known_issues(),
         }
     }
 
@@ -91,9 +86,6 @@ impl Shapes {
         let mut faults = Vec::new();
         if rng.chance(1, 2) || !has_faults {
             faults.extend(self.draw_formats(rng));
-        }
-        if has_faults && self.avoids_markers {
-            faults.retain(|fault| fault.action != CommittedTransactions);
         }
         if faults.iter().any(|fault| fault.action == LargeBatches) {
             faults.retain(|fault| fault.action != SmallBatches);

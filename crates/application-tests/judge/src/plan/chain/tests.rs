@@ -39,7 +39,7 @@ fn a_scaled_number_is_in_its_range_and_reaches_both_ends() {
 #[test]
 fn every_drawn_fault_is_valid_and_from_a_chosen_class() {
     for baseline in [copier(), caller(&["POST /charges"])].map(simulated) {
-        for class in Class::DEFAULT {
+        for &class in <Class as strum::VariantArray>::VARIANTS {
             for fault in faults(&baseline, &Scope { classes: vec![class], ..plan_scope() }) {
                 assert!(fault.parse().is_ok(), "{fault:?}");
                 assert!(fault.action.class() == class || fault.action.is_workload(), "{fault:?}");

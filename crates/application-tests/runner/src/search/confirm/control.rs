@@ -132,6 +132,12 @@ impl Doubtful {
         if last < baseline.history.inputs().len() || baseline.loses_without_faults {
             return None;
         }
+        let mut outputs = baseline.judged.iter();
+        if outputs.any(|output| baseline.has_identical_outputs(last, output))
+            && violation == Violation::Claim(Kind::Duplicated)
+        {
+            return None;
+        }
         if faults.is_empty() && is_due_to_competition(baseline, *affected.first()?) {
             return None;
         }
@@ -236,7 +242,18 @@ impl Search<'_> {
         deadline: Instant,
     ) -> Result<Option<Finished>, SearchError> {
         // Instances and copies compete more with long delays.
-        let seed = Seed(self.conditions(1).seed);
+        self.run_rounds(baseline, rounds, Seed(self.conditions(1).seed), activity, deadline)
+    }
+
+    /// Runs one trial that is not in the plan.
+    pub(in crate::search) fn run_rounds(
+        &self,
+        baseline: &Baseline,
+        rounds: &VecDeque<Job>,
+        seed: Seed,
+        activity: &str,
+        deadline: Instant,
+    ) -> Result<Option<Finished>, SearchError> {
         let context = &Context { seed, ..*self.context };
         let monitor = self.monitor;
         let run = |_, is_aborted: &dyn Fn() -> bool| {

@@ -63,6 +63,12 @@ fn test() -> Table {
             "When trials on the simulated clock start, in seconds since 1970 [default: the next \
              midnight in UTC, or the next minute if the data may have the current time].",
         )
+        .key(
+            "allow-repeated-inputs",
+            json!({ "type": "boolean" }),
+            "In a replay file, whether `repeated-input` and `expire-offsets` may cause \
+             duplicates in a topic.",
+        )
         .key("trial", reference("test.trial"), "The trial that `--exact` repeats.")
         .key(
             "topic",
@@ -84,7 +90,7 @@ fn test() -> Table {
 
 fn claims() -> Table {
     let description = "The most inputs that may have each problem. If no claim other than \
-        `changed` or `stuck` is given, `lost = 0` applies.";
+        `changed` or `stuck` is given, the default claims apply.";
     Table::new("[claims]", description)
         .key("lost", integer(), "Inputs that lack an output.")
         .key("duplicated", integer(), "Inputs that have an output too often.")

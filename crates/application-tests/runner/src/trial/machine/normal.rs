@@ -12,6 +12,7 @@ use super::io::{Action, Hint};
 use super::progress::{awaits_topics, has_output, silent_member};
 use crate::baseline::{Timing, longest_gap, second_pass};
 use crate::call::Call;
+use crate::fault_free::MIN_REPEATED_FETCHES;
 use crate::history::{Destination, EventKind, Observation, Trace};
 use crate::model;
 use crate::pace::{Limits, Pace};
@@ -77,6 +78,9 @@ impl Normal {
         if is_blocked(app) {
             let has_exited = app.supervisor.failures > 0;
             return Err(if has_exited { Stall::KeepsExiting } else { Stall::NoProgress }.into());
+        }
+        if is_repeating_in_vain(app) {
+            return Err(Stall::NoProgress.into());
         }
         while let Some(phase) = self.next_phase(app)? {
             debug!(?phase, "the run without faults enters a phase");
@@ -153,6 +157,14 @@ pub fn is_blocked(app: &mut App<'_>) -> bool {
     is_hopeless
         && !is_working(app)
         && app.history.inputs().iter().all(|trace| trace.batches.is_empty() && !trace.has_rows())
+}
+
+/// Returns whether the application has fetched the same records for long, and so is never idle.
+fn is_repeating_in_vain(app: &App<'_>) -> bool {
+    let limit = if app.is_simulated() { Limits::LONG_WAIT } else { Limits::REAL_WAIT };
+    let mut refetches = app.history.clients.values().flat_map(|client| client.refetches.values());
+    app.clock.stalled() >= limit.max(app.test.idle)
+        && refetches.any(|refetches| refetches.count >= MIN_REPEATED_FETCHES)
 }
 
 fn has_failed_to_start(app: &App<'_>) -> bool {

@@ -21,7 +21,8 @@ use super::watchdog::{Advice, Watchdog};
 use crate::baseline::Baseline;
 use crate::claim::highest_bound;
 use crate::extra_success::ExtraSuccess;
-use crate::fault::{Fault, describe_all};
+use crate::fault::{Class, Fault, describe_all};
+use crate::health::{MAX_FAILING_TIME, has_failed};
 use crate::history::{Batch, EventKind};
 use crate::pace::{Limits, Pace, inputs_in};
 use crate::trial::error::{Fatal, Stall, Stop};
@@ -38,6 +39,9 @@ const MAX_QUERIED_INPUTS: usize = 800;
 /// The time between two bursts that no fault waits for.
 const QUICK_INTERVAL: Duration = Duration::from_millis(10);
 
+/// A circuit breaker needs a few calls, one after another, before it closes again.
+const LATE_PACE: Pace = Pace { burst: 1, interval: Duration::from_secs(1) };
+
 #[derive(Debug, strum::IntoStaticStr)]
 enum Phase {
     Starting,
@@ -48,6 +52,10 @@ enum Phase {
     AwaitingJump,
     WritingSecondPass(Bursts),
     Draining(Drain),
+    /// The last inputs have failed. Later ones show whether the application recovers.
+    AwaitingLateInputs {
+        until: Instant,
+    },
     AwaitingCluster {
         until: Instant,
     },
@@ -81,6 +89,7 @@ const fn new_round(job: Job, first_input: usize) -> Round {
         is_complete: false,
         was_restarted: false,
         recovery: None,
+        first_late_input: None,
     }
 }
 
@@ -226,6 +235,11 @@ impl<'a> Rounds<'a> {
             Phase::Draining(drain) => {
                 drain.poll(app, &mut self.watchdog).map(|judgment| self.after_drain(app, &judgment))
             }
+            Phase::AwaitingLateInputs { until } => app.clock.has_reached(*until).then(|| {
+                self.round.first_late_input = Some(app.history.inputs().len());
+                let count = self.inputs_for_all_partitions(app).max(MIN_TAIL);
+                Phase::WritingTail(Bursts::new(app, count, LATE_PACE))
+            }),
             Phase::AwaitingCluster { .. } if app.status.cluster.is_healthy => {
                 app.actions.push(Action::RequestJob(self.state));
                 Some(Phase::AwaitingJob)
@@ -269,11 +283,15 @@ impl<'a> Rounds<'a> {
 
     fn after_drain(&mut self, app: &App<'_>, judgment: &Judgment) -> Phase {
         let claims = &app.test.claims;
+        if self.is_still_failing(app, judgment) && judgment.violations(claims).is_empty() {
+            return Phase::AwaitingLateInputs { until: app.now() + MAX_FAILING_TIME };
+        }
         self.state.rounds += 1;
         self.state.have_leaders_moved |=
             self.faults.fired().any(|fault| fault.action.moves_leaders());
         let inputs = self.round.inputs.start..app.history.inputs().len();
         let has_held = judgment.violations(claims).is_empty()
+            && !(self.round.first_late_input.is_some() && self.has_last_failed(app, judgment))
             && !judgment.is_unknown(claims)
             && ExtraSuccess::all(self.baseline, &app.history, inputs).is_empty();
         if has_held && app.history.doubt.is_none() && self.can_continue(app) {
@@ -281,6 +299,24 @@ impl<'a> Rounds<'a> {
         } else {
             last_drain(app)
         }
+    }
+
+    /// Returns whether the application has given up on the last input that normally has an output.
+    fn has_last_failed(&self, app: &App<'_>, judgment: &Judgment) -> bool {
+        let results = (self.watchdog.unfinished.first..).zip(&judgment.results);
+        let last = results.filter(|(input, _)| self.baseline.has_output(*input)).last();
+        last.is_some_and(|(input, result)| has_failed(self.baseline, &app.history, input, *result))
+    }
+
+    /// Returns whether inputs have failed after the faults had ended, and later ones can be tried.
+    fn is_still_failing(&self, app: &App<'_>, judgment: &Judgment) -> bool {
+        let mut faults = self.faults.fired();
+        self.round.first_late_input.is_none()
+            && app.is_simulated()
+            && self.baseline.can_repeat
+            && app.history.inputs().len() + self.baseline.count() < app.inputs.capacity()
+            && faults.any(|fault| fault.action.class() != Class::Load)
+            && self.has_last_failed(app, judgment)
     }
 
     /// Returns whether another round would mean what it means in a trial of its own.
@@ -379,7 +415,7 @@ impl<'a> Rounds<'a> {
         if self.faults.is_active() || app.is_excused() {
             app.restart_work_time();
         }
-        if app.entities.are_waiting {
+        if app.entities.are_waiting || matches!(self.phase, Phase::AwaitingLateInputs { .. }) {
             app.clock.excuse_wait();
             self.working_since = app.clock.start_wait();
         } else if app.is_excused() && app.is_simulated() {
