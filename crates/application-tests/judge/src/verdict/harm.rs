@@ -145,7 +145,9 @@ impl Judge<'_> {
                         && !judgment.results[input - first].is_open()
                         && (history.is_passed(input) || history.inputs()[input].is_accepted())
                 });
-            if is_final {
+            // No run without faults shows what a new version is meant to write.
+            let writer = change.input.and_then(|input| self.writer(input, &change.destination));
+            if is_final && writer.is_none_or(|by| !history.is_upgraded(by)) {
                 let field = (change.destination.clone(), change.path.clone());
                 by_field.entry(field).or_default().push(change);
             }
