@@ -4,6 +4,8 @@ Bug: with synchronous_commit off, COMMIT returns before the payment is on disk. 
 crashes after the offset is committed, the payment is lost.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

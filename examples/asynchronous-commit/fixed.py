@@ -3,6 +3,8 @@
 Fix: synchronous_commit stays on, so a payment is on disk before its offset is committed.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

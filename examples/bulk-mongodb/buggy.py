@@ -3,6 +3,8 @@
 Bug: it takes every BulkWriteError for a duplicate, but an item can also fail for another reason.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

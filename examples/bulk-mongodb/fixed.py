@@ -3,6 +3,8 @@
 Fix: an upsert accepts a payment that exists already, so no error has to be ignored.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

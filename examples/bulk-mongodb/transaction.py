@@ -3,6 +3,8 @@
 It is correct. `with_transaction` retries after a write conflict or an unknown commit result.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from functools import partial

@@ -3,6 +3,8 @@
 The relay reads the event from the write-ahead log, so its row can be deleted at once.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

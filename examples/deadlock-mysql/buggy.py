@@ -4,6 +4,8 @@ Bug: after a deadlock, only the failed statement is repeated. MySQL has rolled b
 transaction, so the order is shipped without a payment.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

@@ -3,6 +3,8 @@
 Fix: after a deadlock, the whole transaction is repeated.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

@@ -3,6 +3,8 @@
 `scripts/measure-performance stores` compares how quickly `sim test` tests it with each store.
 """
 
+from __future__ import annotations
+
 import json
 import os
 import sys

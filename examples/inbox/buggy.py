@@ -4,6 +4,8 @@ Bug: the order is marked as seen in its own transaction. After a failure between
 transactions, the order is skipped although it has no payment.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

@@ -3,6 +3,8 @@
 Fix: the marker and the payment are written in one transaction.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

@@ -4,6 +4,8 @@ Bug: the transfer is marked as processed in a separate request. After a failure 
 and the marker, the transfer is debited again.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

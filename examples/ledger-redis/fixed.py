@@ -3,6 +3,8 @@
 Fix: one Lua script sets the marker and debits the transfer, and Redis runs it atomically.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

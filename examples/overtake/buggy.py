@@ -3,6 +3,8 @@
 Bug: a payment that arrives before its order updates no row, and is forgotten.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

@@ -3,6 +3,8 @@
 Fix: whichever event comes first creates the row.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

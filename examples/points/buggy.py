@@ -3,6 +3,8 @@
 Bug: the total is read without a lock and written back, which can overwrite another purchase.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

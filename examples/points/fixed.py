@@ -3,6 +3,8 @@
 Fix: the database computes the new total.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

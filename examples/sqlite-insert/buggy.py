@@ -3,6 +3,8 @@
 Bug: the insert is not idempotent, so an order that is delivered again gets a second row.
 """
 
+from __future__ import annotations
+
 import json
 import os
 import sqlite3

@@ -3,6 +3,8 @@
 Fix: the order ID is the primary key, and an order that is delivered again is ignored.
 """
 
+from __future__ import annotations
+
 import json
 import os
 import sqlite3

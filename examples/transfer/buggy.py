@@ -3,6 +3,8 @@
 Bug: the two entries are committed separately. In between, a reader sees that money is missing.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

@@ -3,6 +3,8 @@
 Bug: it puts the kind into the key, so neither version finds the markers of the other.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

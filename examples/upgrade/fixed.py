@@ -3,6 +3,8 @@
 Fix: the key stays the same, and the kind has its own column.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

@@ -3,6 +3,8 @@
 This is the version in production. Its marker is the ID of the order.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

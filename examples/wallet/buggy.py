@@ -3,6 +3,8 @@
 Bug: the balance is read without a lock. Two instances can both see enough money, and both pay.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

@@ -3,6 +3,8 @@
 Fix: FOR UPDATE makes the second instance wait, so it sees the new balance.
 """
 
+from __future__ import annotations
+
 import json
 import os
 from typing import Any

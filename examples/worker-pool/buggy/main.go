@@ -51,7 +51,6 @@ func (p pool) publish(message *sarama.ConsumerMessage) {
 	check(err)
 }
 
-
 func main() {
 	brokers := strings.Split(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), ",")
 	config := sarama.NewConfig()
