@@ -88,7 +88,7 @@ const GROUPS: &[Group] = &[
     Group { heading: "State what must hold", options: "claim output output-file check reset" },
     Group {
         heading: "State what is intended",
-        options: "filtered diverted allow-duplicates identical-outputs",
+        options: "filtered diverted allow-duplicates allow-filtered identical-outputs",
     },
     Group {
         heading: "Choose the faults",

@@ -78,6 +78,11 @@ def invoices(order):
             call(f"/rates/{order['id']}")
         except OSError:
             invoice["total"] = 0
+    elif mode in ("asks", "uses-cents"):
+        call(f"/rates/{order['id']}")
+        invoice["total"] *= 100 if mode == "uses-cents" else 1
+    elif mode == "loses-server":
+        invoice["server"] = "localhost" if is_restarted else "billing.example.com"
     elif mode == "names-itself":
         invoice["pod"] = os.environ["SEEDLOG_INSTANCE"]
     elif mode == "loses-setting":

@@ -64,6 +64,18 @@ fn a_value_that_a_fault_changes_fails_and_the_name_of_an_instance_does_not() {
     );
     expect(test(directory, "names-itself", "", &[KILL]), 0, "held");
     expect(test(directory, "loses-setting", "", &[KILL]), 1, "currency is \"USD\"");
+    expect(test(directory, "loses-server", "", &[KILL]), 1, "server is \"localhost\"");
+}
+
+#[test]
+fn a_new_version_may_change_all_outputs_but_not_those_after_an_error() {
+    let Some(directory) = &project("upgrade") else { return };
+    let upgrade = "action = 'upgrade'";
+    let keys = |mode: &str| format!("{BANK}\nupgrade = \"{} harm.py {mode}\"", python());
+    expect(test(directory, "asks", &keys("uses-cents"), &[upgrade, KILL]), 0, "held");
+    let later_error = format!("{FAILED_RATE}\nnew-round = true");
+    let faults = [upgrade, KILL, &later_error];
+    expect(test(directory, "asks", &keys("guesses"), &faults), 1, "total is 0");
 }
 
 #[test]
@@ -96,7 +108,13 @@ fn an_input_without_an_output_needs_its_own_statement() {
     expect(filter("4-12/4"), 0, "held");
     let lost = test(directory, "loses-filter", "filtered = '4-12/4'", &[KILL]);
     let output = expect(lost, 1, "without faults, that input is filtered out");
-    assert!(output.contains("--allow-duplicates invoices"), "{output}");
+    assert!(output.contains("--allow-filtered invoices"), "{output}");
+    let allowing = |key: &str| {
+        let keys = format!("filtered = '4-12/4'\n{key} = 'invoices'");
+        test(directory, "loses-filter", &keys, &[KILL])
+    };
+    expect(allowing("allow-duplicates"), 1, "that input is filtered out");
+    expect(allowing("allow-filtered"), 0, "held");
 }
 
 #[test]

@@ -43,7 +43,7 @@ fn of_change(change: &Change) -> Proposal {
     match found {
         None if change.is_unfiltered() => {
             let condition = "the filter only leaves out what has not changed";
-            Proposal::new(condition, "allow-duplicates", destination.option_name())
+            Proposal::new(condition, "allow-filtered", destination.option_name())
         }
         Some(value) if !matches!(destination, Destination::Route(_)) => {
             let value = FailureValue::new(destination, path, value);

@@ -28,6 +28,9 @@ pub struct Intent {
     pub allows_repeated_inputs: bool,
     pub filtered: InputSet,
     pub allowed_duplicates: Vec<String>,
+    /// The outputs that a filtered input may reach after a fault.
+    #[serde(default)]
+    pub allowed_filtered: Vec<String>,
     pub identical_outputs: Vec<String>,
     pub diverted: Vec<FailureValue>,
 }

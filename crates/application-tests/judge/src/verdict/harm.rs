@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{Delivery, Expectation, Judge, Judgment, Problem, Reason, deviations};
+use super::{
+    Delivery, Expectation, Judge, Judgment, Problem, Reason, deviations, reported_failure,
+};
 use crate::claim::Kind;
 use crate::content::{Change, Deviation, InputIn, Stability, is_unset};
 use crate::history::{Destination, Field, History};
@@ -20,7 +22,7 @@ impl Judge<'_> {
             return None;
         }
         let mut outputs =
-            baseline.judged.iter().filter(|it| !it.is_among(&intent.allowed_duplicates));
+            baseline.judged.iter().filter(|output| !output.is_among(&intent.allowed_filtered));
         outputs.find_map(|destination| {
             let at = history.inputs()[input].arrivals(destination).into_iter().min()?;
             // Without a fault, the filter depends on earlier inputs.
@@ -38,24 +40,28 @@ impl Judge<'_> {
         })
     }
 
-    /// Returns the constant fields that have another value in the outputs of an input.
-    /// `has_changed_record` spares the second comparison of records that are known to be equal.
-    pub(super) fn changed_constants(&self, input: usize, has_changed_record: bool) -> Vec<Change> {
+    /// Returns whether the runs without faults show what the outputs of an input must contain.
+    fn has_expected_content(&self, input: usize) -> bool {
         let Judge { baseline, history, .. } = *self;
-        let scope = &baseline.scope;
         // Which of the competing copies wins is up to chance.
-        if !scope.intent.forbids_harm || history.copies_of(input).len() > 1 {
-            return Vec::new();
-        }
+        let has_competitor = history.copies_of(input).len() > 1;
         // A step that was not accepted may or may not have had its effects.
         let entity = history.entity_of(input);
-        if history.steps.abandoned.contains(&entity.start)
-            || history.inputs()[entity].iter().any(|trace| trace.failure().is_some())
-        {
+        let has_failed_step = history.steps.abandoned.contains(&entity.start)
+            || history.inputs()[entity].iter().any(|trace| trace.failure().is_some());
+        !has_competitor && !has_failed_step && reported_failure(baseline, history, input).is_none()
+    }
+
+    /// Returns the constant fields that have another value in the outputs of an input.
+    /// `change` is its first difference of any kind. Without one, its records are known to be equal.
+    pub(super) fn changed_constants(&self, input: usize, change: Option<&Change>) -> Vec<Change> {
+        let Judge { baseline, history, .. } = *self;
+        let scope = &baseline.scope;
+        if !scope.intent.forbids_harm || !self.has_expected_content(input) {
             return Vec::new();
         }
         let expectation = Expectation::of(baseline, history, input);
-        let mut changes = Vec::from_iter(self.unfiltered_output(input));
+        let mut changes = Vec::from_iter(change.filter(|change| change.is_unfiltered()).cloned());
         for destination in &baseline.judged {
             let Some(normal) = expectation.normal_in(destination) else { continue };
             if destination.table().is_some() {
@@ -64,7 +70,7 @@ impl Judge<'_> {
                 let is_allowed = |deviation: &Deviation| deviation.has_grown && may_grow;
                 let harmful = all.filter(|deviation| !deviation.is_loss && !is_allowed(deviation));
                 changes.extend(harmful.map(|deviation| deviation.change));
-            } else if has_changed_record || destination.topic().is_none() {
+            } else if change.is_some() || destination.topic().is_none() {
                 let actual = InputIn { history, input };
                 changes.extend(baseline.content.changed_constants(destination, normal, actual));
             }
@@ -72,38 +78,69 @@ impl Judge<'_> {
         changes
     }
 
-    /// Returns the instance that has last written to a destination for an input.
-    fn writer(&self, input: usize, destination: &Destination) -> Option<&Instance> {
+    /// Returns the instances that have written to a destination for an input, in order.
+    fn writers(&self, input: usize, destination: &Destination) -> Vec<&Instance> {
         let history = self.history;
         match destination.topic() {
             Some(topic) => {
-                history.batches_of(input).rfind(|it| it.to.topic == *topic).map(|it| &it.by)
+                let batches = history.batches_of(input).filter(|batch| batch.to.topic == *topic);
+                batches.map(|batch| &batch.by).collect()
             }
             None => {
-                history.calls_of(input).rfind(|it| destination.is_written_by(it)).map(|it| &it.by)
+                let calls = history.calls_of(input).filter(|call| destination.is_written_by(call));
+                calls.map(|call| &call.by).collect()
             }
         }
     }
 
+    fn writer(&self, input: usize, destination: &Destination) -> Option<&Instance> {
+        self.writers(input, destination).pop()
+    }
+
+    /// Returns whether the version of `--upgrade` writes a field differently on purpose. No run
+    /// without faults has that version. But a fault changes some inputs, and a new format changes
+    /// all that only the new version has handled.
+    fn is_new_format(&self, changes: &[Change], final_inputs: &[usize]) -> bool {
+        let destination = &changes[0].destination;
+        let is_new = |instance: &Instance| self.history.is_upgraded(instance);
+        let changed = Vec::from_iter(changes.iter().filter_map(|change| change.input));
+        let is_handled_by_new_version = |input: &&usize| {
+            let writers = self.writers(**input, destination);
+            let has_output = !self.history.inputs()[**input].arrivals(destination).is_empty();
+            has_output
+                && !writers.is_empty()
+                && writers.into_iter().all(is_new)
+                && self.has_expected_content(**input)
+        };
+        let has_new_writer =
+            |input: &usize| self.writers(*input, destination).into_iter().any(is_new);
+        let mut handled = final_inputs.iter().filter(is_handled_by_new_version);
+        changed.iter().all(has_new_writer)
+            && handled.all(|input| changed.binary_search(input).is_ok())
+    }
+
     /// Returns whether a field names the instance, as a process ID does: the runs without faults
     /// have one value for all inputs, and a later instance writes another in all its outputs. A
-    /// setting that a restart loses looks the same, so the field must also have such a name.
+    /// setting that a restart loses looks the same. So the field must also have such a name, and
+    /// its values may differ only in their numbers.
     fn names_instance(&self, first: usize, changes: &[Change], inputs: &[usize]) -> bool {
         let Change { destination, path, .. } = &changes[0];
+        let has_such_name = is_instance_name(path) && !Rule::StatusField.matches(path);
+        if !has_such_name || !changes.iter().all(is_renumbered) {
+            return false;
+        }
         let normal = self.baseline.history.inputs().iter();
-        let mut values =
-            normal.flat_map(|it| it.fields_in(destination)).flat_map(|it| it.get(path));
+        let outputs = normal.flat_map(|trace| trace.fields_in(destination));
+        let mut values = outputs.flat_map(|fields| fields.get(path));
         let usual: Option<&Field> = values.next();
+        let has_one_usual_value = values.all(|value| Some(value) == usual);
         let writer = self.writer(inputs[0], destination);
-        let mut own = (first..self.history.inputs().len())
-            .filter(|input| self.writer(*input, destination) == writer);
-        let is_set = |text: &String| !is_unset(text) && !["0", "false", "true"].contains(&&**text);
-        changes.iter().all(|change| change.found.as_ref().is_some_and(is_set))
-            && is_instance_name(path)
-            && !Rule::StatusField.matches(path)
-            && values.all(|value| Some(value) == usual)
-            && writer.is_some_and(|by| !self.baseline.history.clients.contains_key(by))
-            && own.all(|input| inputs.binary_search(&input).is_ok())
+        let is_later_instance =
+            writer.is_some_and(|instance| !self.baseline.history.clients.contains_key(instance));
+        let is_in_all_its_outputs = (first..self.history.inputs().len())
+            .filter(|input| self.writer(*input, destination) == writer)
+            .all(|input| inputs.binary_search(&input).is_ok());
+        has_one_usual_value && is_later_instance && is_in_all_its_outputs
     }
 
     /// Returns whether a fault has caused the changes of one field. A value may also change for
@@ -135,25 +172,29 @@ impl Judge<'_> {
         if baseline.scope.claims(Kind::Changed) {
             return;
         }
+        if candidates.is_empty() {
+            return;
+        }
+        // A row may still get its final value.
+        let is_final = |input: usize, destination: &Destination| {
+            let delivery = judgment.results[input - first];
+            let is_delivered = input < settled && delivery != Delivery::Lost && !delivery.is_open();
+            let is_finished = history.is_passed(input) || history.inputs()[input].is_accepted();
+            destination.table().is_none() || (is_delivered && is_finished)
+        };
         let mut by_field: BTreeMap<_, Vec<Change>> = BTreeMap::new();
         for change in candidates {
-            // A row may still get its final value.
-            let is_final = change.destination.table().is_none()
-                || change.input.is_some_and(|input| {
-                    input < settled
-                        && judgment.results[input - first] != Delivery::Lost
-                        && !judgment.results[input - first].is_open()
-                        && (history.is_passed(input) || history.inputs()[input].is_accepted())
-                });
-            // No run without faults shows what a new version is meant to write.
-            let writer = change.input.and_then(|input| self.writer(input, &change.destination));
-            if is_final && writer.is_none_or(|by| !history.is_upgraded(by)) {
+            if change.input.is_some_and(|input| is_final(input, &change.destination)) {
                 let field = (change.destination.clone(), change.path.clone());
                 by_field.entry(field).or_default().push(change);
             }
         }
-        by_field.retain(|_, changes| {
-            changes[0].is_unfiltered() || self.is_due_to_fault(first, changes)
+        by_field.retain(|(destination, _), changes| {
+            let inputs = first..first + judgment.results.len();
+            let final_inputs = Vec::from_iter(inputs.filter(|input| is_final(*input, destination)));
+            changes[0].is_unfiltered()
+                || (self.is_due_to_fault(first, changes)
+                    && !self.is_new_format(changes, &final_inputs))
         });
         if !by_field.is_empty() {
             judgment.changes.clear();
@@ -162,6 +203,14 @@ impl Judge<'_> {
             judgment.harm.insert(Kind::Changed);
         }
     }
+}
+
+/// Returns whether two values differ only in their numbers, as `app-1` and `app-2` do. A value that
+/// is zero or missing was lost instead.
+fn is_renumbered(change: &Change) -> bool {
+    let (Some(expected), Some(found)) = (&change.expected, &change.found) else { return false };
+    let without_numbers = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "");
+    !is_unset(found) && found != "0" && without_numbers(expected) == without_numbers(found)
 }
 
 impl Judgment {

@@ -437,7 +437,7 @@ impl<'a> Judge<'a> {
                 continue;
             }
             let change = self.unfiltered_output(input).or_else(|| self.change(input));
-            let constants = self.changed_constants(input, change.is_some());
+            let constants = self.changed_constants(input, change.as_ref());
             let is_unchanged = change.is_none() && constants.is_empty();
             changed_constants.extend(constants);
             change.into_iter().for_each(|change| judgment.add_change(change));

@@ -16,6 +16,7 @@ pub fn parse(spec: &Spec, options: &SearchOptions, has_claims: bool) -> Result<I
         allows_repeated_inputs: options.allow_repeated_inputs || !asks_for_operations,
         filtered: options.filtered.as_deref().map(str::parse).transpose()?.unwrap_or_default(),
         allowed_duplicates: options.allow_duplicates.clone(),
+        allowed_filtered: options.allow_filtered.clone(),
         identical_outputs: options.identical_outputs.clone(),
         diverted: options.diverted.iter().map(|text| text.parse()).collect::<Result<_, _>>()?,
     })

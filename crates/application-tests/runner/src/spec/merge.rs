@@ -48,9 +48,10 @@ impl SearchOptions {
         self.container.make_paths_absolute();
         let has_setup = self.setup.is_some();
         merge_fields!(self, file:
-            accept, allow_duplicates, allow_repeated_inputs, clock, diverted, env_file, exact,
-            filtered, identical_outputs, ignore_call, ignore_error, ignore_file, ignore_process,
-            ignore_topic, invariant, isolate, keep_going, liveness, no_isolation, one_of,
+            accept, allow_duplicates, allow_filtered, allow_repeated_inputs, clock, diverted,
+            env_file, exact, filtered, identical_outputs, ignore_call, ignore_error, ignore_file,
+            ignore_process, ignore_topic,
+            invariant, isolate, keep_going, liveness, no_isolation, one_of,
             output_file, plain_start, reruns, s3, schedule_seed, scram_password, setup,
             setup_timeout, skip, start_time, step, trial, upgrade, writable;
             except container, containers, faults, hosts, http_failure, mongodb, mysql,

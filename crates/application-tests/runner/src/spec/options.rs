@@ -329,6 +329,11 @@ pub struct SearchOptions {
     #[arg(long, value_name = "OUTPUT")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub allow_duplicates: Vec<String>,
+    /// An output that a filtered input may reach after a fault, because the filter only leaves out
+    /// what has not changed. Can be repeated.
+    #[arg(long, value_name = "OUTPUT")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub allow_filtered: Vec<String>,
     /// An output in which identical records, rows or calls are intended even without faults. Can be
     /// repeated.
     #[arg(long, value_name = "OUTPUT")]

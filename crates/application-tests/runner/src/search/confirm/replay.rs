@@ -2,7 +2,7 @@
 
 use seedlog_sim_run::delivery::counted;
 
-use super::{CONFIRMING, Doubtful, Planned, finding, has_result};
+use super::{CONFIRMING, Doubtful, Planned, finding, has_result, rounds_of};
 use crate::baseline::Baseline;
 use crate::coverage::{Coverage, Example};
 use crate::extra_success::ExtraSuccess;
@@ -107,7 +107,9 @@ impl Search<'_> {
         if let Some(trial) = all.iter().find_map(Series::decided) {
             results.sample = Some(last_round(trial));
         }
-        results.undecided.extend(all.iter().find_map(Series::undecided));
+        // A violation that the user has skipped may well end its trial early.
+        let mut unexplained = all.iter().filter(|series| !self.is_tolerated(baseline, series));
+        results.undecided.extend(unexplained.find_map(Series::undecided));
         if self.context.test.options.exact && !is_recorded_trial {
             let reason = "the trial differs from the recorded one, and has no failure; to check a \
                           fix, replay without --exact";
@@ -276,6 +278,16 @@ impl Search<'_> {
     fn violation(&self, baseline: &Baseline, series: &Series) -> Option<Violation> {
         let suspects = series.trials.iter().flat_map(|trial| self.suspects_in(baseline, trial));
         suspects.map(|suspect| suspect.diagnosis.violation).min()
+    }
+
+    /// Returns whether every trial has a skipped violation, and only in its last round. The rounds
+    /// after an earlier one would be untested.
+    fn is_tolerated(&self, baseline: &Baseline, series: &Series) -> bool {
+        let rounds = rounds_of(&series.faults, 0).len();
+        series.trials.iter().all(|trial| {
+            let tolerated = self.judge(baseline, trial).tolerated;
+            tolerated.iter().any(|suspect| suspect.example.round + 1 == rounds)
+        })
     }
 
     fn is_in_vain(&self, baseline: &Baseline, series: &Series) -> bool {
