@@ -16,7 +16,8 @@ SOURCE = Path(__file__).resolve().parent.parent
 TOOLCHAIN = "1.95"
 # The files that `sim` is built from.
 BUILD_INPUTS = ["Cargo.*", "action/install.py"] + [
-    f"{directory}/**/*" for directory in [".cargo", "crates", "runtime", "scenarios", "sim", "src"]
+    f"{directory}/**/*"
+    for directory in [".cargo", "crates", "runtime", "scenarios", "sim", "src", "tools"]
 ]
 
 

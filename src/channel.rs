@@ -21,9 +21,6 @@ use crate::message::Request;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, earliest};
 
-/// Former name of [`RequestQueues`].
-#[doc(hidden)]
-pub use RequestQueues as Turns;
 
 /// One component's connections, in their own connection id space (see [`ConnId::outbound`]). `P`
 /// identifies a peer. `T` is a tag that is passed with each request and returned with its response.

@@ -160,9 +160,6 @@ pub enum CoveragePoint {
     FetchThrottled,
 }
 
-/// Former name of [`CoveragePoint`].
-#[doc(hidden)]
-pub use CoveragePoint as Mark;
 
 impl CoveragePoint {
     pub const ALL: &'static [CoveragePoint] = CoveragePoint::VARIANTS;

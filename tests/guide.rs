@@ -85,7 +85,7 @@ fn the_processor_guide_shows_the_code_that_is_compiled() {
         panic!("expected four code blocks: {blocks:?}")
     };
     assert_eq!(code(library), code(&read("tests/guide/seats.rs")));
-    let deployed = read("crates/services/tests/clerk.rs").replace("super::seats::", "seats::");
+    let deployed = read("runtime/services/tests/clerk.rs").replace("super::seats::", "seats::");
     assert_eq!(code(program), code(&deployed));
     // The compiled copy is a module of this test binary, and is expected to fail.
     let test = test.replace("use seats::Clerk;", "");

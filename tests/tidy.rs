@@ -34,7 +34,7 @@ fn files(folder: &str, ending: &str) -> Vec<PathBuf> {
 }
 
 fn sources() -> Vec<(String, String)> {
-    ["src", "sim", "runtime", "crates", "tests"]
+    ["src", "sim", "runtime", "crates", "tools", "tests"]
         .iter()
         .flat_map(|folder| files(folder, "rs"))
         .map(|path| {
@@ -278,16 +278,12 @@ fn cyclic(mut uses: Graph) -> Vec<String> {
 
 /// Returns the folder of each crate in the workspace. That of the core is `.`.
 fn crate_folders() -> Vec<String> {
-    let mut folders = Vec::from([".", "sim", "runtime"].map(str::to_owned));
-    let mut pending = vec!["crates".to_owned()];
-    while let Some(folder) = pending.pop() {
-        if root().join(&folder).join("Cargo.toml").exists() {
-            folders.push(folder);
-        } else if let Ok(entries) = fs::read_dir(root().join(&folder)) {
-            let names = entries.map(|entry| entry.unwrap().file_name());
-            pending.extend(names.map(|name| format!("{folder}/{}", name.display())));
-        }
-    }
+    let manifests = ["sim", "runtime", "crates", "tools"].map(|folder| files(folder, "toml"));
+    let manifests = manifests.into_iter().flatten().filter(|path| path.ends_with("Cargo.toml"));
+    let folder = |manifest: PathBuf| {
+        manifest.parent().unwrap().strip_prefix(root()).unwrap().display().to_string()
+    };
+    let mut folders = Vec::from_iter(manifests.map(folder).chain([".".to_owned()]));
     folders.sort();
     folders
 }
@@ -326,12 +322,12 @@ struct Import {
 
 /// The imports that close a cycle. Without them, no crate has one. Do not add to this list.
 const CYCLIC_IMPORTS: &[Import] = &[
-    Import { folder: "crates/simulator/invariants", from: "partition", to: "compaction" },
-    Import { folder: "crates/simulator/invariants", from: "partition", to: "transaction" },
-    Import { folder: "crates/simulator/conformance", from: "responses", to: "logs" },
-    Import { folder: "crates/application-tests/runner", from: "report", to: "search" },
-    Import { folder: "crates/application-tests/runner", from: "spec", to: "recording" },
-    Import { folder: "crates/simulator/world", from: "connection", to: "hold" },
+    Import { folder: "sim/simulator/invariants", from: "partition", to: "compaction" },
+    Import { folder: "sim/simulator/invariants", from: "partition", to: "transaction" },
+    Import { folder: "sim/simulator/conformance", from: "responses", to: "logs" },
+    Import { folder: "sim/application/runner", from: "report", to: "search" },
+    Import { folder: "sim/application/runner", from: "spec", to: "recording" },
+    Import { folder: "sim/simulator/world", from: "connection", to: "hold" },
 ];
 
 #[test]
@@ -358,8 +354,8 @@ fn large_modules_have_no_import_cycles_inside() {
     let parents = [
         ("runtime/src", "cli"),
         ("runtime/src", "security"),
-        ("crates/processes/isolation/src", "linux"),
-        ("crates/simulator/cluster/src", "scenario"),
+        ("sim/processes/isolation/src", "linux"),
+        ("sim/simulator/cluster/src", "scenario"),
     ];
     let mut broken = Vec::new();
     for (folder, parent) in parents {
@@ -382,6 +378,16 @@ fn an_import_cycle_is_found() {
 /// Returns the name of a package of the workspace as the architecture page has it.
 fn short_name(package: &str) -> String {
     package.strip_prefix("seedlog-").unwrap_or(package).to_owned()
+}
+
+#[test]
+fn each_package_is_named_after_its_directory() {
+    for folder in crate_folders().into_iter().filter(|folder| folder != ".") {
+        let text = fs::read_to_string(root().join(&folder).join("Cargo.toml")).unwrap();
+        let manifest: toml::Value = toml::from_str(&text).unwrap();
+        let name = short_name(manifest["package"]["name"].as_str().unwrap());
+        assert_eq!(Some(&*name), folder.rsplit('/').next());
+    }
 }
 
 /// Returns the crates of the workspace that each one depends on, without its tests.
@@ -446,9 +452,9 @@ fn libraries_do_not_depend_on_the_command_line() {
 
 #[test]
 fn the_judge_depends_on_no_server_proxy_or_clock() {
-    let mut used = library_dependencies("seedlog-sim-judge");
+    let mut used = library_dependencies("seedlog-judge");
     used.retain(|name| name.starts_with("seedlog-") || name == "tokio");
-    assert_eq!(Vec::from_iter(used), ["seedlog-catalog", "seedlog-schemas", "seedlog-sim-judge"]);
+    assert_eq!(Vec::from_iter(used), ["seedlog-catalog", "seedlog-judge", "seedlog-schemas"]);
 }
 
 #[test]
@@ -470,31 +476,31 @@ fn the_dist_profile_optimizes_every_crate_fully() {
 fn may_be_exempt(name: &str) -> bool {
     let prefixes = [
         "sim/src/command/",
-        "crates/commands/cargo-sim/",
-        "crates/commands/simulator/",
+        "sim/simulator/cargo-sim/",
+        "sim/simulator/commands/",
         "sim/src/bench/",
         "sim/examples/",
         "sim/src/simulation/",
         "runtime/",
-        "crates/shared/recording/",
-        "crates/simulator/serve/src/server/",
-        "crates/configuration/files/src/spring/tests/differential.rs",
-        "crates/simulator/cluster/src/scenario/deployment/scan_tests.rs",
-        "crates/processes/clock/",
-        "crates/processes/image/",
-        "crates/processes/isolation/",
-        "crates/processes/ptrace/",
-        "crates/processes/scheduler/",
-        "crates/application-tests/init/",
-        "crates/dependencies/logins/",
-        "crates/dependencies/postgres/src/",
-        "crates/dependencies/proxy/src/",
-        "crates/dependencies/stores/",
-        "crates/dependencies/supervisor/src/",
-        "crates/application-tests/runner/src/",
+        "crates/recording/",
+        "sim/simulator/serve/src/server/",
+        "crates/config-files/src/spring/tests/differential.rs",
+        "sim/simulator/cluster/src/scenario/deployment/scan_tests.rs",
+        "sim/processes/clock/",
+        "sim/processes/image/",
+        "sim/processes/isolation/",
+        "sim/processes/ptrace/",
+        "sim/processes/scheduler/",
+        "sim/application/init/",
+        "sim/application/logins/",
+        "sim/application/postgres/src/",
+        "sim/application/proxy/src/",
+        "sim/application/stores/",
+        "sim/application/supervisor/src/",
+        "sim/application/runner/src/",
         "sim/tests/test/",
-        "crates/services/",
-        "crates/tools/mutation-",
+        "sim/check/",
+        "tools/mutation-",
         "tests/guide/reports.rs",
         "tests/released.rs",
     ];
@@ -513,10 +519,10 @@ fn only_command_lines_and_drivers_read_the_environment() {
     }
     report("no exemption from determinism here", &broken);
     assert!(may_be_exempt("sim/src/command/sweep.rs"));
-    assert!(!may_be_exempt("crates/simulator/world/src/lib.rs") && !may_be_exempt("src/rng.rs"));
+    assert!(!may_be_exempt("sim/simulator/world/src/lib.rs") && !may_be_exempt("src/rng.rs"));
 }
 
-/// The crates with I/O that `seedlog-sim-judge` depends on, and what it may import from each. These
+/// The crates with I/O that `seedlog-judge` depends on, and what it may import from each. These
 /// items are data and pure functions.
 const PURE_IMPORTS: &[&str] = &[
     "std::{borrow, cell, cmp, collections, fmt, hash, iter, mem, num, ops, ptr::eq, slice, str}",
@@ -562,11 +568,11 @@ fn impure_paths(text: &str) -> Vec<String> {
 #[test]
 fn the_judge_imports_nothing_that_does_io() {
     let mut broken = Vec::new();
-    for file in files("crates/application-tests/judge/src", "rs") {
+    for file in files("sim/application/judge/src", "rs") {
         let found = impure_paths(&without_tests(&file).unwrap_or_default());
         broken.extend(found.iter().map(|path| format!("{}: {path}", file.display())));
     }
-    report("do the I/O in sim-test, or add a pure item to PURE_IMPORTS", &broken);
+    report("do the I/O in the runner, or add a pure item to PURE_IMPORTS", &broken);
 }
 
 #[test]

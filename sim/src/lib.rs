@@ -30,16 +30,13 @@ mod simulation;
 
 use std::ops::Range;
 
-use seedlog_sim_commands::analysis;
+use seedlog_commands::analysis;
 
+pub use seedlog_cluster::{app, cluster, scenario};
+pub use seedlog_invariants as check;
 pub use seedlog_recording::replay;
-pub use seedlog_sim_check as check;
-pub use seedlog_sim_cluster::{app, cluster, scenario};
-/// Former name of [`delivery`].
-#[doc(hidden)]
-pub use seedlog_sim_run::delivery as account;
-pub use seedlog_sim_run::{delivery, execute, fault, run, workload};
-pub use seedlog_sim_world::{self as world, value};
+pub use seedlog_run::{delivery, execute, fault, run, workload};
+pub use seedlog_world::{self as world, value};
 pub use simulation::Simulation;
 
 /// Runs a scenario over a range of seeds, for use in a `#[test]`. Accepts a scenario file, or a

@@ -104,9 +104,6 @@ pub struct ObservedEpoch {
     pub epoch: LeaderEpoch,
 }
 
-/// Former name of [`ObservedEpoch`].
-#[doc(hidden)]
-pub use ObservedEpoch as Heard;
 
 impl ObservedEpoch {
     /// Returns the newer of two epochs. If they belong to different topics, returns `self` unless

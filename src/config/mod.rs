@@ -30,6 +30,3 @@ pub use topic::{
     BrokerCompression, CleanupPolicy, GzipLevel, Lz4Level, TimestampType, TopicConfig, ZstdLevel,
 };
 
-/// Former name of [`ExtraSettings`].
-#[doc(hidden)]
-pub use ExtraSettings as Given;

@@ -28,8 +28,6 @@ use crate::time::{Instant, Now};
 
 pub use internal::{kind_of, shard_of};
 
-/// Former path of [`crate::record::schema`].
-pub use crate::record::schema;
 pub use shard::{Draft, Shard, State};
 
 /// Former path of [`crate::metadata::timeline`], with the former name of its type.

@@ -38,9 +38,6 @@ pub mod raft;
 pub mod store;
 pub mod transaction;
 
-/// Former name of [`error_response`].
-#[doc(hidden)]
-pub use error_response as refusal;
 
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};

@@ -20,6 +20,3 @@ pub use image::{BrokerImage, Image, PartitionImage, TopicImage};
 pub use record::MetadataRecord;
 pub use settings::{AGREED, LocalNode, config_entry};
 
-/// Former name of [`LocalNode`].
-#[doc(hidden)]
-pub use LocalNode as Home;

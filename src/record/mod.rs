@@ -32,10 +32,4 @@ pub use summary::{RecordRequirements, RecordSummary, number, survey};
 
 pub(crate) use header::MAGIC_AT;
 
-/// Former name of [`RecordRequirements`].
-#[doc(hidden)]
-pub use RecordRequirements as Demands;
 
-/// Former name of [`RecordSummary`].
-#[doc(hidden)]
-pub use RecordSummary as Survey;

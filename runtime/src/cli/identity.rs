@@ -51,12 +51,12 @@ pub struct NodeArgs {
     #[arg(long, value_name = "FILE")]
     pub record: Option<PathBuf>,
     /// Allow unauthenticated listeners on non-loopback addresses.
-    #[arg(long, alias = "allow-anyone")]
+    #[arg(long)]
     pub allow_unauthenticated: bool,
     #[command(flatten)]
     settings: SettingsArgs,
     /// Do not warn about settings that have no effect. `seedlog up` has already done so.
-    #[arg(long, hide = true, alias = "told")]
+    #[arg(long, hide = true)]
     pub no_setting_warnings: bool,
     /// Temporary directory to remove if the parent `seedlog up` exits without removing it.
     #[arg(long, hide = true)]

@@ -1,6 +1,6 @@
 //! Measures how the judgment of a `sim test` trial grows with its inputs. An event is one input.
 
-use seedlog_sim_test::bench::{Output, judge_trial};
+use seedlog_runner::bench::{Output, judge_trial};
 
 use super::Measure;
 

@@ -5,7 +5,7 @@ use std::net::{TcpStream, ToSocketAddrs as _};
 
 use clap::Args;
 use seedlog::time::Duration;
-use seedlog_sim_live::server::discovery;
+use seedlog_serve::server::discovery;
 use serde_json::{Value, json};
 
 use super::cli::duration;
@@ -121,7 +121,7 @@ fn default_cluster(address: &str) -> Result<String, ControlError> {
 /// Runs the commands. Returns the exit code of the last report, or 3 if a wait timed out.
 pub fn command(args: &DoArgs) -> Result<u8, ControlError> {
     if args.list {
-        print::out(seedlog_sim_live::REFERENCE);
+        print::out(seedlog_serve::REFERENCE);
         return Ok(0);
     }
     let address = address(args)?;

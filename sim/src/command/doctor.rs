@@ -1,7 +1,7 @@
 //! `sim doctor`: says which parts of `sim test` work on this machine.
 
 use clap::Args;
-use seedlog_sim_test::{Capability, capabilities};
+use seedlog_runner::{Capability, capabilities};
 use serde_json::{Map, json};
 
 use super::error::CommandError;

@@ -2,8 +2,8 @@
 
 use std::io;
 
-use seedlog_sim_commands::command::error::{self, ShardError};
-pub use seedlog_sim_commands::command::error::{OptionError, RecordingError, ValueError};
+use seedlog_commands::command::error::{self, ShardError};
+pub use seedlog_commands::command::error::{OptionError, RecordingError, ValueError};
 
 use super::output::FileError;
 use crate::scenario;
@@ -13,7 +13,7 @@ pub enum CommandError {
     #[error(transparent)]
     Simulator(#[from] error::CommandError),
     #[error(transparent)]
-    Trials(#[from] seedlog_sim_test::RecordingError),
+    Trials(#[from] seedlog_runner::RecordingError),
     #[error(transparent)]
     Scenario(#[from] scenario::Error),
     #[error(transparent)]
@@ -27,7 +27,7 @@ pub enum CommandError {
     #[error("--shard auto: {0}")]
     Shard(#[from] ShardError),
     #[error(transparent)]
-    Init(#[from] seedlog_sim_init::Error),
+    Init(#[from] seedlog_init::Error),
     #[error(
         "this directory has no {file}; write it with `sim init -- COMMAND`, or name the \
          application after `--`, as in `sim test -- python billing.py`"
@@ -43,10 +43,10 @@ pub enum CommandError {
          `sim describe {id}`"
     )]
     ExplainOfIdentifier { id: String },
-    /// The public functions of `seedlog_sim_live` return only a message.
+    /// The public functions of `seedlog_serve` return only a message.
     #[error("{0}")]
     Serve(String),
-    /// The public functions of `seedlog_sim_test` return only a message.
+    /// The public functions of `seedlog_runner` return only a message.
     #[error("{0}")]
     Test(String),
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use clap::Args;
-use seedlog_sim_init::{Options, Written, init};
+use seedlog_init::{Options, Written, init};
 use serde_json::Value;
 
 use super::error::CommandError;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use seedlog_sim_test::{ShardError, merge_shards};
+use seedlog_runner::{ShardError, merge_shards};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 

@@ -20,15 +20,15 @@ use std::process::ExitCode;
 
 use clap::CommandFactory as _;
 use clap::error::ErrorKind;
+use seedlog_commands::command::{self as simulator, cli, output, progress, sweep};
 use seedlog_recording::Origin;
-use seedlog_sim_commands::command::{self as simulator, cli, output, progress, sweep};
-use seedlog_sim_run::print;
+use seedlog_run::print;
 
 pub use print::{USAGE, out as print_out, report as print_report};
-pub use seedlog_sim_commands::command::execute::{
+pub use seedlog_commands::command::execute::{
     advance, around, caught, execute, finish, first_difference, load, record, trace,
 };
-pub use seedlog_sim_commands::command::replay::{Replayed, replay};
+pub use seedlog_commands::command::replay::{Replayed, replay};
 
 use self::cli::{Arguments, Cli, Command, ReplayArgs};
 use self::error::{CommandError, RecordingError};
@@ -40,6 +40,7 @@ use crate::scenario::starter::read_scenario;
 struct Program;
 
 impl Arguments for Program {
+    type Check = seedlog_check::CheckArgs;
     type Init = init::InitArgs;
     type Test = test::TestArgs;
     type Doctor = doctor::DoctorArgs;
@@ -86,6 +87,7 @@ fn dispatch(command: &Command<Program>, words: &[OsString]) -> Result<u8, Box<dy
     }
     #[expect(clippy::wildcard_enum_match_arm, reason = "the simulator lists every command")]
     Ok(match command {
+        Command::Check(args) => seedlog_check::command(args)?,
         Command::Init(args) => {
             log::open();
             init::command(args)?

@@ -1,7 +1,7 @@
 //! The HTML pages of `sim serve` and `sim test`.
 
-use seedlog_sim_live::SessionReport;
-use seedlog_sim_test::Outcome;
+use seedlog_runner::Outcome;
+use seedlog_serve::SessionReport;
 
 use crate::analysis::explain::{Row, RunData, page_of_application, page_of_run, violations};
 use crate::run::Run;

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use seedlog::time::Duration;
-use seedlog_sim_live::server::{Options, serve};
-use seedlog_sim_live::{Setup, recording};
+use seedlog_serve::server::{Options, serve};
+use seedlog_serve::{Setup, recording};
 
 use super::cli::{duration, number};
 use super::error::{CommandError, OptionError, ValueError};

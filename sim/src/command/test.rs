@@ -10,7 +10,7 @@ use std::sync::Once;
 
 use clap::Args;
 use seedlog_recording::{Origin, is_recording};
-use seedlog_sim_test::{
+use seedlog_runner::{
     Console, Effects, Note, Outcome, Resume, SearchOptions, Shard, Spec, StoreOption, Test, search,
     try_inputs,
 };
@@ -168,7 +168,7 @@ fn catch_ctrl_c_and_termination() {
     static ONCE: Once = Once::new();
     progress::catch_ctrl_c();
     ONCE.call_once(|| {
-        seedlog_sim_test::catch_termination(|| {
+        seedlog_runner::catch_termination(|| {
             progress::interrupt();
         });
     });
@@ -291,7 +291,7 @@ fn run(test: &mut Test, args: &TestArgs) -> Result<Outcome, CommandError> {
 pub fn replay(path: &Path, html: Option<&Path>, json: bool) -> Result<u8, CommandError> {
     let output = Output { json, junit: None, html };
     output.check(&[path])?;
-    let outcome = seedlog_sim_test::judge_recording(path)?;
+    let outcome = seedlog_runner::judge_recording(path)?;
     let name = outcome.name().to_owned();
     Ok(output.write(report(&name, outcome, html.is_some()))?)
 }
@@ -303,7 +303,7 @@ pub fn command(args: &TestArgs, words: &[OsString]) -> Result<u8, CommandError> 
     let file = test_file(args, &mut spec, &mut options)?;
     let file = file.as_deref();
     file.map_or(Ok(()), reject_recording)?;
-    file.map_or(Ok(()), seedlog_sim_init::check_edited)?;
+    file.map_or(Ok(()), seedlog_init::check_edited)?;
     let mut test = Test::with_options(file, spec, options).map_err(CommandError::Test)?;
     test.warnings().for_each(|warning| warn(&warning));
     if let Some(bootstrap) = &args.kafka {

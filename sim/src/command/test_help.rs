@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use clap::{Args as _, Command};
-use seedlog_sim_test::ContainerOptions;
+use seedlog_runner::ContainerOptions;
 
 pub const WIDTH: usize = 80;
 /// The indentation of the description of an option.

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use seedlog_sim_run::execute::record_extended;
-use seedlog_sim_run::print::unwrapped_row as row;
+use seedlog_run::execute::record_extended;
+use seedlog_run::print::unwrapped_row as row;
 
 use super::Simulation;
 use super::reproduce::{env_var, output_path, rerun_command};

@@ -21,8 +21,8 @@ use crate::app::{AppKind, AppTable, Feed, HostSetup, ProcessorKind, Registry};
 use crate::check::{ExpectedOutputs, Invariant};
 use crate::run::{Format, Report, Run, Trace, Verdict};
 use crate::scenario::{ExtendedScenario, Scenario};
-use seedlog_sim_run::execute::{finish, trace};
-use seedlog_sim_run::print::{out as print_out, report as print_report};
+use seedlog_run::execute::{finish, trace};
+use seedlog_run::print::{out as print_out, report as print_report};
 
 use reproduce::{env_var, rerun_command};
 

@@ -7,7 +7,7 @@ use seedlog::client::app::tickets::Tickets;
 use seedlog::client::consumer::assignor::{Assignments, Counts, Member};
 use seedlog::op::ConsumedRecord;
 
-use seedlog_sim_run::execute::around;
+use seedlog_run::execute::around;
 use std::path::Path;
 
 use super::reproduce::command;
@@ -83,7 +83,7 @@ fn the_reproduce_command_selects_only_the_calling_test() {
 /// Returns the message with which `work` panics.
 fn panic_of(work: impl FnOnce()) -> String {
     let work = std::panic::AssertUnwindSafe(work);
-    let payload = seedlog_sim_run::execute::caught(move || (work.0)()).expect_err("it panics");
+    let payload = seedlog_run::execute::caught(move || (work.0)()).expect_err("it panics");
     let text = payload.downcast_ref::<&str>().map(ToString::to_string);
     text.unwrap_or_else(|| payload.downcast::<String>().map_or(String::new(), |text| *text))
 }

@@ -16,8 +16,7 @@ use socket2::{SockAddr, Socket, Type};
 use super::{directory, finish, python, skip_without_python};
 
 const TESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/test");
-const RESTRICT: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/processes/scheduler/tests/restrict.c");
+const RESTRICT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/processes/scheduler/tests/restrict.c");
 const TOPICS: [&str; 4] = ["--input", "orders", "--output", "invoices"];
 const QUICK: &str =
     "--count 10 --budget essential --faults load --skip steady-input,backlog,chains";

@@ -11,9 +11,6 @@ use crate::event::ApplicationNote;
 use crate::ids::Offset;
 use crate::op::Outcome;
 use crate::time::Instant;
-/// Former name of [`Command`].
-#[doc(hidden)]
-pub use Command as Ask;
 
 /// The actions that an application took for one cause.
 #[derive(Clone, Debug)]

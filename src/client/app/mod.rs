@@ -69,9 +69,6 @@ use crate::machine::{Effect, Effects, Input, Machine};
 use crate::op::{Op, Outcome};
 use crate::rng::Rng;
 use crate::time::{Instant, Now, earliest};
-/// Former name of [`test_driver`].
-#[doc(hidden)]
-pub use test_driver as trial;
 
 /// The parameters for starting an application process.
 #[derive(Clone, Debug)]

@@ -40,9 +40,6 @@ pub struct TestDriver<P> {
     pending: Option<StoreRequest>,
 }
 
-/// Former name of [`TestDriver`].
-#[doc(hidden)]
-pub use TestDriver as Trial;
 
 /// The actions that a processor requested for one record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,9 +52,6 @@ pub struct ProcessResult {
     pub notes: Vec<ApplicationNote>,
 }
 
-/// Former name of [`ProcessResult`].
-#[doc(hidden)]
-pub use ProcessResult as Done;
 
 impl ProcessResult {
     /// Returns whether the record is done.

@@ -52,9 +52,6 @@ use crate::message::coordinator::CoordinatorKind;
 use crate::record::{BatchHeader, Control, Records};
 use crate::time::Instant;
 
-/// Former name of [`view`].
-#[doc(hidden)]
-pub use view as inside;
 
 /// The coordinator of the groups in one partition of `__consumer_offsets`.
 #[derive(Clone, Debug)]

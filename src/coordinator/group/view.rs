@@ -27,9 +27,6 @@ pub struct CoordinatorView<'a> {
     pub end: Offset,
 }
 
-/// Former name of [`CoordinatorView`].
-#[doc(hidden)]
-pub use CoordinatorView as Inside;
 
 impl GroupCoordinator {
     #[must_use]

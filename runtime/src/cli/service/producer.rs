@@ -48,7 +48,7 @@ pub struct ProducerArgs {
     #[arg(value_parser = endpoint)]
     listen: Endpoint,
     /// Allow a non-loopback listen address, although the service does not authenticate clients.
-    #[arg(long, alias = "allow-anyone")]
+    #[arg(long)]
     allow_unauthenticated: bool,
     /// Bootstrap brokers, as a comma-separated list of HOST:PORT.
     #[arg(long, default_value = "127.0.0.1:9092", value_parser = endpoints)]

@@ -1,16 +1,16 @@
 //! The identifiers of all kinds in one form.
 
 use clap::ValueEnum;
-use seedlog_sim_judge::diagnosis::{self, Cause, Definition};
-use seedlog_sim_judge::undecided;
+use seedlog_judge::diagnosis::{self, Cause, Definition};
+use seedlog_judge::undecided;
 use serde::Serialize;
 
 use super::excerpts::{BY_CAUSE, Excerpt};
 use super::{faults, glossary, roles};
 use crate::check::Check;
-use crate::command::simulator::check::rules::RULES;
 use crate::command::simulator::held::INCONCLUSIVE_RUN;
 use crate::scenario::InvariantName;
+use seedlog_check::rules::RULES;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]

@@ -1,6 +1,6 @@
 //! What each fault of `sim test` does.
 
-use seedlog_sim_judge::fault::{Action, Class};
+use seedlog_judge::fault::{Action, Class};
 use strum::VariantArray as _;
 
 use super::entry::{Entry, Kind, Section};

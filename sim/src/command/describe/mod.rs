@@ -65,7 +65,7 @@ fn ids(sections: &[Section]) -> impl Iterator<Item = &'static str> {
 }
 
 fn schema() -> String {
-    format!("{:#}\n", seedlog_sim_test::test_file_schema())
+    format!("{:#}\n", seedlog_runner::test_file_schema())
 }
 
 fn text(args: &DescribeArgs) -> Result<String, DescribeError> {

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::{Args as _, Command};
-use seedlog_sim_judge::diagnosis::{self, Definition};
+use seedlog_judge::diagnosis::{self, Definition};
 use serde_json::{Map, Value};
 
 use super::entry::{CLUSTER_CAUSES, Entry, Kind, Section, sections};
@@ -15,7 +15,7 @@ use crate::command::test::TestArgs;
 
 const KEYS_PAGE: &str = "docs/reference/seedlog-toml.md";
 const SCHEMA_FILE: &str = "docs/reference/seedlog.schema.json";
-const WORDING_FILE: &str = "crates/shared/catalog/src/cause/generated.rs";
+const WORDING_FILE: &str = "crates/catalog/src/cause/generated.rs";
 /// The most values of a key that its row lists.
 const MAX_LISTED: usize = 8;
 /// The tables that only `sim test` writes. The schema describes them, and the page does not.
@@ -130,7 +130,7 @@ fn keys_of_table(table: &Value) -> String {
 }
 
 fn keys() -> Block {
-    let schema = seedlog_sim_test::test_file_schema();
+    let schema = seedlog_runner::test_file_schema();
     let mut tables = schema["definitions"].as_object().expect("it has tables").clone();
     tables.retain(|name, _| !WRITTEN_TABLES.contains(&name.as_str()));
     let mut text: String = tables.values().map(keys_of_table).collect();
@@ -139,7 +139,7 @@ fn keys() -> Block {
     let _ = writeln!(
         text,
         "## Keys of the cluster\n\nThe other keys at the top level are those of a \
-         [scenario](../../crates/simulator/cluster/src/scenario/language.md): {}.",
+         [scenario](../../sim/simulator/cluster/src/scenario/language.md): {}.",
         Vec::from_iter(others).join(", ")
     );
     Block { page: KEYS_PAGE, name: "keys", text }

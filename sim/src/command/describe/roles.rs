@@ -1,6 +1,6 @@
 //! What each rule of the judge concludes. The rule itself has the reason.
 
-use seedlog_sim_judge::rules::Rule;
+use seedlog_judge::rules::Rule;
 
 use super::entry::{Entry, Kind, Section};
 

@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 
 use clap::{Command, FromArgMatches as _};
-use seedlog_sim_judge::diagnosis::Cause;
+use seedlog_judge::diagnosis::Cause;
 
 use super::*;
 
@@ -13,7 +13,7 @@ fn describe(line: &str) -> Result<String, DescribeError> {
 
 #[test]
 fn every_name_of_skip_and_every_cause_of_a_container_can_be_looked_up() {
-    let names = seedlog_sim_test::skippable_names();
+    let names = seedlog_runner::skippable_names();
     let mut causes = names.causes;
     causes.extend(Cause::OF_CONTAINERS.iter().chain([&Cause::Unknown]).map(|cause| cause.id()));
     for id in causes {

@@ -1,0 +1,34 @@
+//! Lists the symptoms that have harmed no input, directly below the verdict.
+
+use seedlog::collections::CompactSort as _;
+use seedlog_run::delivery::counted;
+use serde_json::{Value, json};
+
+use super::Row;
+use crate::health::SymptomKind;
+use crate::search::Results;
+
+/// The others are only in the JSON.
+const MAX_CRASH_ROWS: usize = 3;
+
+pub fn rows(results: &Results) -> Vec<Row> {
+    let (mut crashes, others): (Vec<_>, Vec<_>) =
+        results.health.0.iter().partition(|(kind, _)| matches!(kind, SymptomKind::Crashed(_)));
+    // A rare crash is more likely a mistake than the usual exit after an error.
+    crashes.compact_sort_by_key(|(_, seen)| seen.count);
+    let more = crashes.split_off(crashes.len().min(MAX_CRASH_ROWS)).len();
+    let mut rows = Vec::from_iter(crashes.into_iter().chain(others).map(|(kind, seen)| {
+        let times = counted(seen.count, "time");
+        (kind.into(), format!("{} ({times}, first after {})", seen.text, seen.faults))
+    }));
+    rows.extend((more > 0).then(|| ("", format!("--json lists {more} more places of crashes"))));
+    rows
+}
+
+pub fn json(results: &Results) -> Value {
+    let all = results.health.0.iter().map(|(kind, seen)| {
+        let kind: &str = kind.into();
+        json!({ "kind": kind, "text": seen.text, "faults": seen.faults, "count": seen.count })
+    });
+    all.collect()
+}

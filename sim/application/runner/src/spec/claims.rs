@@ -1,0 +1,84 @@
+//! Combines the claims of the scenario with `changed`, `stuck` and `recovery`, which only
+//! `sim test` has.
+
+use std::time::Duration;
+
+use seedlog_cluster::scenario::claims::{self, ClaimKind, Scope};
+
+use super::Spec;
+use super::error::SpecError;
+use crate::claim::{Claim, Kind};
+
+const RECOVERY: &str = "recovery";
+
+/// Whether a test with the default claims compares totals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Totals {
+    Unexamined,
+    /// The test has added the claim.
+    Compared,
+    /// That has not helped.
+    Incomparable,
+}
+
+/// The values of `--claim`.
+#[derive(Default)]
+pub struct Options {
+    /// The bound of `changed`.
+    pub changed: Option<u64>,
+    pub recovery: Option<Duration>,
+    /// The others, as overrides of the scenario.
+    pub overrides: Vec<String>,
+}
+
+pub fn options(spec: &Spec) -> Result<Options, SpecError> {
+    let mut options = Options::default();
+    for claim in &spec.claim {
+        let invalid = || SpecError::ClaimSyntax { claim: claim.into() };
+        let (name, bound) = claim.split_once('=').ok_or_else(invalid)?;
+        let name = name.strip_suffix('<').unwrap_or(name);
+        if name.trim() == RECOVERY {
+            let time = humantime::parse_duration(bound.trim());
+            options.recovery =
+                Some(time.map_err(|_| SpecError::RecoverySyntax { claim: claim.into() })?);
+        } else if name.trim() == Kind::Changed.key() {
+            options.changed = Some(bound.trim().parse().map_err(|_| invalid())?);
+        } else if name.trim() == Kind::Stuck.key() {
+            if bound.trim() != "0" {
+                return Err(SpecError::StuckBound.at(format!("claim {claim:?}")));
+            }
+        } else {
+            options.overrides.push(format!("claims.{name}={bound}"));
+        }
+    }
+    Ok(options)
+}
+
+pub fn combine(
+    scenario: &[claims::Claim],
+    changed: Option<u64>,
+    skipped: &[String],
+) -> Result<Vec<Claim>, SpecError> {
+    const KINDS: [(ClaimKind, Kind); 4] = [
+        (ClaimKind::Lost, Kind::Lost),
+        (ClaimKind::Doubled, Kind::Duplicated),
+        (ClaimKind::Reordered, Kind::Reordered),
+        (ClaimKind::Misordered, Kind::Reordered),
+    ];
+    let mut all = Vec::new();
+    for claim in scenario {
+        let found = KINDS.into_iter().find(|(kind, _)| *kind == claim.harm);
+        let Some((_, kind)) = found.filter(|_| claim.whose == Scope::Everybodys) else {
+            return Err(SpecError::UnsupportedClaim { claim: claim.to_string() });
+        };
+        all.push(Claim { kind, max: claim.most });
+    }
+    if all.is_empty() {
+        all.push(Claim { kind: Kind::Lost, max: 0 });
+    }
+    all.extend(changed.map(|max| Claim { kind: Kind::Changed, max }));
+    if !skipped.iter().any(|name| name == Kind::Stuck.key()) {
+        all.push(Claim { kind: Kind::Stuck, max: 0 });
+    }
+    Ok(all)
+}

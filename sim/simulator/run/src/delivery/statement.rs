@@ -1,0 +1,124 @@
+//! The entries of a delivery report, and their comparison with the scenario's claims.
+
+use seedlog::time::Instant;
+use seedlog_cluster::scenario::claims::{Claim, ClaimKind, Scope};
+use serde_json::{Value, json};
+
+use super::outages::OutageCause;
+use super::{ms, seconds, thousands};
+
+/// One delivery problem, with its cause and its mitigation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Statement {
+    pub harm: ClaimKind,
+    pub topic: Option<String>,
+    pub group: Option<String>,
+    /// The number of affected records, or the duration in milliseconds for [`ClaimKind::Blocked`].
+    pub count: u64,
+    /// When the problem began, if known.
+    pub at: Option<Instant>,
+    /// What happened, such as `5 acknowledged records of orders-0 were lost`.
+    pub what: String,
+    /// The cause: the setting that allows it, and the event that triggered it.
+    pub why: String,
+    /// The mitigation and its cost. Empty if there is none.
+    pub cure: String,
+    /// A stable identifier of the kind of cause, such as `acks-1`. Two statements with the same
+    /// `harm` and `cause` describe the same failure.
+    pub cause: &'static str,
+    /// The changes to the scenario that address this cause, most likely first. They are untested.
+    pub fixes: Vec<Fix>,
+}
+
+/// A change to a scenario that may prevent a delivery problem.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fix {
+    /// The change as `--set` arguments, such as `producer.acks=all`.
+    pub set: Vec<String>,
+    /// What the change costs, such as `sends wait for the followers`. May be empty.
+    pub cost: String,
+}
+
+/// Returns the name of a group in [`Statement::what`].
+pub(super) fn group_label(id: &str) -> String {
+    format!("group {id}")
+}
+
+impl Statement {
+    /// Makes a statement about one group a statement about another.
+    #[doc(hidden)]
+    pub fn rename_group(&mut self, old: &str, new: &str) {
+        if self.group.as_deref() == Some(old) {
+            self.group = Some(new.into());
+            let [old, new] = [old, new].map(|id| group_label(id) + " ");
+            self.what = self.what.replacen(&old, &new, 1);
+        }
+    }
+
+    /// Replaces the words with which the cause says that a disk was erased.
+    #[doc(hidden)]
+    pub fn describe_wipe_as(&mut self, words: &str) {
+        self.why = self.why.replace(OutageCause::Wiped.words(), words);
+    }
+
+    #[must_use]
+    pub fn json(&self) -> Value {
+        let fixes = self.fixes.iter().map(|fix| json!({ "set": fix.set, "cost": fix.cost }));
+        json!({
+            "kind": self.harm.name(),
+            "topic": self.topic,
+            "group": self.group,
+            "count": self.count,
+            "simulated_ms": self.at.map(|at| ms(at.since(Instant::ZERO))),
+            "what": self.what,
+            "why": self.why,
+            "cure": self.cure,
+            "cause": self.cause,
+            "fixes": fixes.collect::<Vec<Value>>(),
+        })
+    }
+
+    fn is_of(&self, scope: &Scope) -> bool {
+        match scope {
+            Scope::Everybodys => true,
+            Scope::Topic(topic) => self.topic.as_ref() == Some(topic),
+            Scope::Group(group) => self.group.as_ref() == Some(group),
+        }
+    }
+}
+
+/// Checks a claim against the delivery report. If it is violated, returns a description and the
+/// time at which the problem began.
+#[must_use]
+pub fn broken(
+    claim: &Claim,
+    all: &[Claim],
+    statements: &[Statement],
+) -> Option<(String, Option<Instant>)> {
+    let worst = worst(claim, all, statements)?;
+    let allowed = match claim.most {
+        0 => "none".into(),
+        max if claim.harm == ClaimKind::Blocked => format!("at most {}", seconds(max)),
+        max => format!("at most {}", thousands(max)),
+    };
+    Some((format!("{}: {} (the scenario allows {allowed})", worst.what, worst.why), worst.at))
+}
+
+/// Returns the statement that contributes most to the violation of a claim, if it is violated.
+#[must_use]
+pub fn worst<'a>(
+    claim: &Claim,
+    all: &[Claim],
+    statements: &'a [Statement],
+) -> Option<&'a Statement> {
+    // A claim for a specific topic or group overrides the general claim for that topic or group.
+    let is_overridden = |it: &Statement| {
+        let mut specific =
+            all.iter().filter(|other| other.harm == it.harm && other.whose != Scope::Everybodys);
+        claim.whose == Scope::Everybodys && specific.any(|other| it.is_of(&other.whose))
+    };
+    let matching = statements.iter().filter(|it| it.harm == claim.harm && it.is_of(&claim.whose));
+    let matching = matching.filter(|it| !is_overridden(it));
+    let found = claim.harm.total(matching.clone().map(|statement| statement.count));
+    matching.max_by_key(|statement| statement.count).filter(|_| found > claim.most)
+}

@@ -1,0 +1,563 @@
+//! The result of a run: its verdict, and everything that is reported with it.
+
+pub use seedlog_catalog::text::shell_word;
+use seedlog_cluster::scenario::InvariantName;
+use serde_json::{Value, json};
+
+use seedlog::event::CoveragePoint;
+use seedlog::time::{Duration, Instant, millis};
+use seedlog_cluster::scenario::claims::ClaimKind;
+use seedlog_cluster::scenario::require::{RUN_INVARIANTS, is_counter};
+use seedlog_cluster::scenario::{Limit, Requirement, Scenario};
+use seedlog_invariants::{Check, Checkers, KnownIssue, Subject};
+use seedlog_world::Fault;
+
+use super::{Ending, RunView, Stop, cause};
+use crate::cause::Cause;
+use crate::delivery::{self, DeliveryReport, Fix, Note, Percentiles, Reason, Statement, Summary};
+
+/// The start of [`Finding::claim`] for a claim or limit of the scenario.
+const CLAIM_PREFIX: &str = "the scenario claims ";
+/// The start of [`Report::repro`] for a run that `sim run` reproduces.
+const RUN_COMMAND: &str = "sim run ";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Verdict {
+    Held,
+    Undecided,
+    Violated,
+    /// The core or the simulator panicked.
+    Panicked,
+}
+
+impl Verdict {
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Verdict::Held => "held",
+            Verdict::Violated | Verdict::Panicked => "violated",
+            Verdict::Undecided => "undecided",
+        }
+    }
+
+    #[must_use]
+    pub const fn exit_code(self) -> u8 {
+        match self {
+            Verdict::Held => 0,
+            Verdict::Violated => 1,
+            Verdict::Undecided => 3,
+            Verdict::Panicked => 101,
+        }
+    }
+}
+
+/// One violation of an invariant or claim.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    pub code: String,
+    pub name: String,
+    pub claim: String,
+    pub at_ms: i64,
+    pub event: u64,
+    pub detail: String,
+    /// The processes, partitions, groups and records that the finding concerns.
+    pub subject: Subject,
+}
+
+impl Finding {
+    /// The names of the findings for a panic in the core or simulator, and for a panic in user
+    /// code.
+    pub const PANICS: [&'static str; 2] = ["Panic", "UsersPanic"];
+
+    /// Returns whether both findings violate the same invariant, regardless of time and place.
+    #[must_use]
+    pub fn is_like(&self, other: &Finding) -> bool {
+        (&self.code, &self.name, &self.claim) == (&other.code, &other.name, &other.claim)
+    }
+
+    /// Returns whether the finding violates a claim of the scenario.
+    #[must_use]
+    pub fn is_of_claims(&self) -> bool {
+        self.code == RUN_INVARIANTS[2]
+    }
+
+    /// Returns the violated claim or limit in scenario syntax, such as `lost = 0`.
+    #[doc(hidden)]
+    pub fn scenario_claim(&self) -> Option<&str> {
+        self.claim.strip_prefix(CLAIM_PREFIX)
+    }
+
+    /// Returns whether the finding violates a claim of this kind.
+    #[doc(hidden)]
+    pub fn violates(&self, kind: ClaimKind) -> bool {
+        self.is_of_claims() && self.scenario_claim().and_then(ClaimKind::of_claim) == Some(kind)
+    }
+
+    /// Returns whether a conformance check reports the finding, which need not break any guarantee.
+    #[must_use]
+    pub fn is_deviation(&self) -> bool {
+        self.code.starts_with('D')
+    }
+
+    /// Returns the label under which reports print the finding.
+    #[must_use]
+    pub fn label(&self) -> &'static str {
+        if self.is_deviation() { "deviation" } else { "violated" }
+    }
+
+    /// Returns whether the finding concerns applications, so that the application timeline explains
+    /// it.
+    #[must_use]
+    pub fn is_of_applications(&self) -> bool {
+        self.code.starts_with(['A', 'U', 'L'])
+            || self.is_of_claims()
+            || self.name == Self::PANICS[1]
+    }
+}
+
+/// The result of a run. The same run always produces the same report.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    pub scenario: String,
+    pub claim: String,
+    pub seed: u64,
+    pub verdict: Verdict,
+    /// The reason for an undecided verdict.
+    pub why: String,
+    pub digest: String,
+    pub events: u64,
+    pub simulated_ms: i64,
+    pub ok: u64,
+    pub fail: u64,
+    pub info: u64,
+    pub acked: u64,
+    pub consumed: u64,
+    pub leaders: u64,
+    pub controllers: u64,
+    /// Counters of coordinators and applications, by the names that `require` uses.
+    pub counters: Vec<(String, u64)>,
+    /// The settings that were drawn from the seed.
+    pub drawn: Vec<(String, String)>,
+    /// Whether the fault budget was enforced. If not, only safety was checked.
+    pub atlas_on: bool,
+    pub faults: Vec<(String, u64)>,
+    /// The number of permanent faults that were blocked because they would exceed the fault budget.
+    pub held_back: u64,
+    /// The code, name, evaluation count and violation count of each check.
+    pub checks: Vec<(String, String, u64, u64)>,
+    pub sometimes: Vec<(String, u64)>,
+    /// The known Kafka issues that occurred, with their counts.
+    pub holes: Vec<(KnownIssue, u64)>,
+    pub findings: Vec<Finding>,
+    /// The delivery report.
+    pub account: Vec<Statement>,
+    /// The lines of the delivery report that no claim limits.
+    pub notes: Vec<Note>,
+    /// The longest time in which a client had work but made no progress, however short. It
+    /// excludes the wait for the first assignment of a group.
+    pub longest_stall: Duration,
+    /// The check code or claim key of the first finding, and its cause.
+    pub diagnosis: Option<(String, Reason)>,
+    /// Send latencies and end-to-end latencies.
+    pub latencies: Vec<(&'static str, Percentiles)>,
+    /// The command that reproduces this run.
+    pub repro: String,
+    /// Whether the scenario has a script.
+    pub is_scripted: bool,
+}
+
+impl RunView<'_> {
+    #[must_use]
+    pub fn report(&self, ending: &Ending) -> Report {
+        self.report_of(ending, self.summary())
+    }
+
+    /// Builds the report around a delivery report.
+    pub(super) fn report_of(&self, ending: &Ending, mut summary: Summary) -> Report {
+        let scenario = self.view.scenario;
+        let world = self.view.world;
+        let history = self.workload.history;
+        let coverage = &self.watch.marks;
+        let faults = world.delivered_faults().iter().filter(|(_, count)| *count > 0);
+        let mut report = Report {
+            scenario: scenario.name.clone(),
+            claim: scenario.claim.clone(),
+            seed: world.seed().0,
+            verdict: Verdict::Held,
+            why: String::new(),
+            digest: world.digest().to_string(),
+            events: world.events(),
+            simulated_ms: millis(world.now().since(Instant::ZERO)),
+            ok: history.ok,
+            fail: history.fail,
+            info: history.info + self.workload.pending(),
+            acked: self.workload.acknowledged(),
+            consumed: self.workload.consumed(),
+            leaders: coverage.leaders,
+            controllers: coverage.controllers,
+            counters: self.counters(),
+            drawn: scenario.drawn.clone(),
+            atlas_on: self.survivors.faults.atlas_on,
+            faults: faults.map(|(fault, count)| (fault.name().to_string(), count)).collect(),
+            checks: Vec::new(),
+            sometimes: coverage.reached().map(|(it, count)| (it.name().into(), count)).collect(),
+            held_back: self.survivors.faults.sources.iter().map(|source| source.held_back).sum(),
+            holes: Vec::new(),
+            findings: ending.findings.clone(),
+            account: std::mem::take(&mut summary.statements),
+            notes: std::mem::take(&mut summary.notes),
+            longest_stall: summary.longest_stall,
+            diagnosis: None,
+            latencies: self.latencies(),
+            repro: self.repro(),
+            is_scripted: !scenario.steps.is_empty(),
+        };
+        if let Some(checkers) = &self.watch.checkers {
+            report.holes.extend(checkers.holes());
+            for check in Check::ALL {
+                let count = checkers.count(*check);
+                let code = check.code().to_string();
+                let name = check.name().to_string();
+                report.checks.push((code, name, count.checked, count.violations));
+            }
+            report.findings.extend(checkers.violations().iter().map(|violation| Finding {
+                code: violation.check.code().into(),
+                name: violation.check.name().into(),
+                claim: violation.check.claim().into(),
+                at_ms: millis(violation.at.since(Instant::ZERO)),
+                event: violation.event,
+                detail: violation.detail.clone(),
+                subject: violation.subject.clone(),
+            }));
+        }
+        self.judge(ending, &summary, &mut report);
+        if report.verdict != Verdict::Held || self.watch.is_served() {
+            report.notes.retain(|note| !Note::CAVEATS.contains(&note.kind));
+        }
+        report.diagnosis = self.diagnose(&summary, &report);
+        let named = |text| self.watch.names.apply(self.view.name_topics(text));
+        for finding in &mut report.findings {
+            finding.detail = named(std::mem::take(&mut finding.detail));
+            finding.subject.rename(named);
+        }
+        report
+    }
+
+    /// Returns the nonzero counters of coordinators and applications.
+    fn counters(&self) -> Vec<(String, u64)> {
+        let coordinators = self.view.coordinators;
+        let checkers = self.watch.checkers.as_ref();
+        let mut list: Vec<(String, u64)> = vec![
+            ("reordered".into(), checkers.map_or(0, Checkers::reordered)),
+            ("committed".into(), coordinators.committed),
+            ("aborted".into(), coordinators.aborted),
+            ("fenced".into(), self.workload.fenced()),
+            ("refused".into(), checkers.map_or(0, Checkers::refused_commits)),
+            ("rebalances".into(), coordinators.rebalances),
+            ("rejoins".into(), coordinators.rejoins),
+            ("coordinators.group".into(), coordinators.group_takeovers),
+        ];
+        let takeovers = coordinators.takeovers();
+        list.extend(takeovers.map(|(state, count)| (format!("coordinators.{state}"), count)));
+        let apps = self.watch.apps.tally.counts();
+        list.extend(apps.map(|(name, count)| (name.to_string(), count)));
+        list.retain(|(_, count)| *count > 0);
+        list
+    }
+
+    fn latencies(&self) -> Vec<(&'static str, Percentiles)> {
+        let all = self.watch.account.iter().flat_map(DeliveryReport::latencies);
+        all.filter_map(|(name, percentiles)| Some((name, percentiles?))).collect()
+    }
+
+    /// Returns the violated claims and limits of the scenario.
+    fn violated_claims(&self, report: &Report) -> Vec<Finding> {
+        let Scenario { claims, limits, .. } = self.view.scenario;
+        let finding = |claim: String, detail: String, at: Option<Instant>| Finding {
+            code: RUN_INVARIANTS[2].into(),
+            name: "Claims".into(),
+            claim: format!("{CLAIM_PREFIX}{claim}"),
+            at_ms: at.map_or(report.simulated_ms, |at| millis(at.since(Instant::ZERO))),
+            event: report.events,
+            subject: Subject::from_text(&detail),
+            detail,
+        };
+        let mut findings = Vec::new();
+        for claim in claims {
+            if let Some((detail, at)) = delivery::broken(claim, claims, &report.account) {
+                let mut finding = finding(claim.to_string(), detail, at);
+                finding.subject.is_loss = claim.harm == ClaimKind::Lost;
+                findings.push(finding);
+            }
+        }
+        for Limit { name, at_most } in limits {
+            let count = report.count(name);
+            if count > *at_most {
+                let detail = format!("{name} is {count}, but the limit is {at_most}");
+                findings.push(finding(format!("{name} <= {at_most}"), detail, None));
+            }
+        }
+        findings
+    }
+
+    /// Returns the check code or claim key of the first finding, and its cause.
+    fn diagnose(&self, summary: &Summary, report: &Report) -> Option<(String, Reason)> {
+        let scenario = self.view.scenario;
+        let finding = report.findings.first()?;
+        if !finding.is_of_claims() {
+            let reason =
+                cause::of_invariant(scenario, report, finding, summary.group_stall.as_ref());
+            return Some((finding.code.clone(), reason));
+        }
+        let mut claims = scenario.claims.iter();
+        Some(match claims.find_map(|it| delivery::worst(it, &scenario.claims, &report.account)) {
+            Some(statement) => (statement.harm.key().into(), statement.into()),
+            None => (finding.code.clone(), Reason::new(Cause::Limit, finding.detail.clone())),
+        })
+    }
+
+    fn judge(&self, ending: &Ending, summary: &Summary, report: &mut Report) {
+        // A violated claim counts even if the script could not continue. It also describes a
+        // group that blocks itself better than the lack of progress does.
+        let is_stall = |it| summary.group_stall.is_some() && cause::is_liveness(it);
+        if report.findings.iter().all(is_stall) {
+            let broken = self.violated_claims(report);
+            if !broken.is_empty() {
+                report.findings = broken;
+            }
+        }
+        if !report.findings.is_empty() {
+            report.verdict = Verdict::Violated;
+        } else if let Some(reason) =
+            self.undecided_reason(ending, report).or(summary.unjudged.clone())
+        {
+            report.verdict = Verdict::Undecided;
+            report.why = reason;
+        }
+    }
+
+    /// Explains why a run without a violation proves nothing, if that is so.
+    fn undecided_reason(&self, ending: &Ending, report: &Report) -> Option<String> {
+        let scenario = self.view.scenario;
+        if let Some(Stop::Undecided(reason)) = &ending.stop {
+            return Some(reason.clone());
+        }
+        let survivable: &[Requirement] =
+            if report.atlas_on { &scenario.atlas.require } else { &[] };
+        for Requirement { name, at_least, .. } in scenario.require.iter().chain(survivable) {
+            let count = report.count(name);
+            if count < *at_least {
+                let mut reason =
+                    format!("the scenario requires {name} >= {at_least}, but the run has {count}");
+                if let Some(InvariantName { id, claim, .. }) = InvariantName::of_counter(name) {
+                    reason = format!(
+                        "the scenario requires {} of the invariant {id} ({claim}), but the run has \
+                         {count}",
+                        delivery::counted(*at_least, "check")
+                    );
+                }
+                if self.watch.is_served() && !scenario.workload.automatic {
+                    reason += "; to run its simulated clients, add --set workload.automatic=true";
+                }
+                return Some(reason);
+            }
+        }
+        if self.is_idle() && !self.watch.is_served() {
+            let reason = "nothing was done: the scenario has no sends, script or faults; set \
+                          workload.producers, or add applications, steps or faults";
+            return Some(reason.into());
+        }
+        let missing = scenario.asks_for().into_iter().find(|fault| !self.has_injected(*fault));
+        self.idle_app().or_else(|| missing.map(|fault| self.not_injected(fault)))
+    }
+
+    /// Returns whether a fault took effect. The delays of an aimed run do not count.
+    pub(super) fn has_injected(&self, fault: Fault) -> bool {
+        let world = self.view.world;
+        world.delivered_faults().get(fault) > if fault == Fault::Hold { world.delayed() } else { 0 }
+    }
+
+    /// Explains why a requested fault never took effect.
+    fn not_injected(&self, fault: Fault) -> String {
+        let mut sources = self.survivors.faults.sources.iter();
+        let name = fault.name();
+        if sources
+            .any(|it| it.was_blocked && it.begun == 0 && it.settings.kind.counted_as() == fault)
+        {
+            return format!(
+                "asked for {name}, but the fault budget blocked it because the cluster would not \
+                 survive it; to inject it anyway, add --set fault-budget.on=false"
+            );
+        }
+        format!("asked for {name}, but no such fault was injected")
+    }
+
+    /// Returns whether the scenario has no writing clients, script or faults.
+    fn is_idle(&self) -> bool {
+        let Scenario { workload, apps, feeds, steps, faults, .. } = self.view.scenario;
+        workload.producers == 0
+            && apps.is_empty()
+            && feeds.is_empty()
+            && steps.is_empty()
+            && faults.is_empty()
+    }
+
+    /// Returns the command that reproduces this run.
+    #[must_use]
+    pub fn repro(&self) -> String {
+        let file = shell_word(&self.view.scenario.file);
+        let mut line = format!("{RUN_COMMAND}{file} --seed {}", self.view.world.seed().0);
+        for text in &self.view.scenario.overrides {
+            line.push_str(" --set ");
+            line.push_str(&shell_word(text));
+        }
+        line
+    }
+}
+
+impl Report {
+    /// Returns the findings that reports show: the first one, and every violated claim.
+    #[doc(hidden)]
+    pub fn main_findings(&self) -> impl Iterator<Item = &Finding> {
+        let claims = self.findings.iter().skip(1).filter(|it| it.is_of_claims());
+        self.findings.first().into_iter().chain(claims)
+    }
+
+    /// Returns the total of one kind in the delivery report.
+    #[doc(hidden)]
+    pub fn total(&self, kind: ClaimKind) -> u64 {
+        kind.total(self.account.iter().filter(|it| it.harm == kind).map(|it| it.count))
+    }
+
+    /// Returns the arguments of `sim run` that reproduce the run. A replay and a user's test have
+    /// other commands.
+    #[doc(hidden)]
+    pub fn run_arguments(&self) -> Option<&str> {
+        self.repro.strip_prefix(RUN_COMMAND)
+    }
+
+    /// Returns the distinct codes of the violated invariants.
+    #[must_use]
+    pub fn broken(&self) -> Vec<String> {
+        let mut codes: Vec<String> = self.findings.iter().map(|one| one.code.clone()).collect();
+        codes.sort_unstable();
+        codes.dedup();
+        codes
+    }
+
+    /// Returns the cause of the first finding as a sentence, or `None` if there is no finding.
+    #[must_use]
+    pub fn cause(&self) -> Option<String> {
+        self.diagnosis.as_ref().map(|(_, reason)| reason.why.clone())
+    }
+
+    /// Returns the identity of the first finding: its check code or claim key, such as `R4` or
+    /// `lost`, and the identifier of its cause.
+    #[must_use]
+    pub fn failure(&self) -> Option<(String, &'static str)> {
+        self.diagnosis.as_ref().map(|(key, reason)| (key.clone(), reason.cause))
+    }
+
+    /// Returns the untested changes that address the cause of the first finding.
+    #[must_use]
+    pub fn fixes(&self) -> &[Fix] {
+        self.diagnosis.as_ref().map_or(&[], |(_, reason)| &reason.fixes)
+    }
+
+    /// Returns [`Self::longest_stall`] in milliseconds.
+    #[must_use]
+    pub fn longest_stall_ms(&self) -> u64 {
+        u64::try_from(self.longest_stall.as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// Returns whether an invariant was violated or the run panicked.
+    #[must_use]
+    pub fn is_red(&self) -> bool {
+        matches!(self.verdict, Verdict::Violated | Verdict::Panicked)
+    }
+
+    /// Returns how often a coverage point was reached.
+    #[must_use]
+    pub fn reached(&self, point: CoveragePoint) -> u64 {
+        let known = self.sometimes.iter().find(|(name, _)| name == point.name());
+        known.map_or(0, |(_, count)| *count)
+    }
+
+    /// Returns a counter by the name that `require` uses.
+    #[must_use]
+    pub fn count(&self, name: &str) -> u64 {
+        let listed = |list: &[(String, u64)], key: &str| {
+            list.iter().find(|(name, _)| name == key).map_or(0, |(_, count)| *count)
+        };
+        match name {
+            "acked" => self.acked,
+            "consumed" => self.consumed,
+            "consumed.percent" => (100 * self.consumed).checked_div(self.acked).unwrap_or(0),
+            "leaders" => self.leaders,
+            "controllers" => self.controllers,
+            _ if is_counter(name) => listed(&self.counters, name),
+            _ => {
+                if let Some(fault) = name.strip_prefix("fault.") {
+                    return listed(&self.faults, fault);
+                }
+                if let Some(point) = name.strip_prefix("sometimes.") {
+                    return listed(&self.sometimes, point);
+                }
+                let code = InvariantName::of_counter(name).map_or(name, |invariant| invariant.code);
+                let mut checks = self.checks.iter();
+                checks.find(|(known, ..)| known == code).map_or(0, |(_, _, checked, _)| *checked)
+            }
+        }
+    }
+
+    /// Returns the object that `--json` prints.
+    #[must_use]
+    pub fn json(&self) -> Value {
+        let checks = self.checks.iter().map(|(code, name, checked, violations)| {
+            (format!("{code} {name}"), json!({ "checked": checked, "violations": violations }))
+        });
+        let violations = self.findings.iter().map(|finding| {
+            json!({
+                "code": finding.code,
+                "name": finding.name,
+                "claim": finding.claim,
+                "simulated_ms": finding.at_ms,
+                "event": finding.event,
+                "detail": finding.detail,
+            })
+        });
+        let latencies = self.latencies.iter().map(|(name, it)| {
+            (*name, json!({ "p50_ms": it.p50, "p99_ms": it.p99, "worst_ms": it.worst }))
+        });
+        let notes = self.notes.iter().map(|it| json!({ "kind": it.kind, "text": it.text }));
+        json!({
+            "account": Value::from_iter(self.account.iter().map(Statement::json)),
+            "notes": Value::from_iter(notes),
+            "cause": self.cause(),
+            "longest_stall_ms": self.longest_stall_ms(),
+            "held_back": self.held_back,
+            "latency": Value::from_iter(latencies),
+            "scenario": self.scenario,
+            "seed": self.seed,
+            "verdict": self.verdict.name(),
+            "why": self.why,
+            "digest": self.digest,
+            "events": self.events,
+            "simulated_ms": self.simulated_ms,
+            "operations": { "ok": self.ok, "fail": self.fail, "info": self.info },
+            "acked": self.acked,
+            "consumed": self.consumed,
+            "leaders": self.leaders,
+            "controllers": self.controllers,
+            "counters": Value::from_iter(self.counters.clone()),
+            "drawn": Value::from_iter(self.drawn.clone()),
+            "atlas": self.atlas_on,
+            "faults": Value::from_iter(self.faults.clone()),
+            "checks": Value::from_iter(checks),
+            "sometimes": Value::from_iter(self.sometimes.clone()),
+            "holes": Value::from_iter(self.holes.iter().map(|(it, count)| (it.name(), *count))),
+            "violations": Value::from_iter(violations),
+            "repro": self.repro,
+        })
+    }
+}
