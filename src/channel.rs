@@ -21,7 +21,6 @@ use crate::message::Request;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, earliest};
 
-
 /// One component's connections, in their own connection id space (see [`ConnId::outbound`]). `P`
 /// identifies a peer. `T` is a tag that is passed with each request and returned with its response.
 #[derive(Clone, Debug)]

@@ -160,7 +160,6 @@ pub enum CoveragePoint {
     FetchThrottled,
 }
 
-
 impl CoveragePoint {
     pub const ALL: &'static [CoveragePoint] = CoveragePoint::VARIANTS;
 

@@ -9,8 +9,8 @@ use seedlog::time::{Duration, Instant};
 use seedlog_sim::Simulation;
 use seedlog_sim::command::{execute, finish, record, replay};
 use seedlog_sim::run::{Recording, Run, Verdict};
+use seedlog_sim::scenario::Scenario;
 use seedlog_sim::scenario::script::{Action, ProcessAct};
-use seedlog_sim::scenario::{ExtendedScenario, Scenario};
 
 use crate::released::sim_in;
 
@@ -38,8 +38,8 @@ fn a_single_run_is_aimed_only_on_request() {
     assert_eq!(digest(&[]), digest(&["aim=false"]));
     assert_ne!(digest(&[]), digest(&["aim=true"]));
     let aimed = format!("{ORDERS}aim = true");
-    assert_eq!(parse(&aimed, &[]).aim(), Some(true));
-    assert_eq!(parse(&aimed, &["aim=false"]).in_sweep(0).aim(), Some(false));
+    assert_eq!(parse(&aimed, &[]).aim, Some(true));
+    assert_eq!(parse(&aimed, &["aim=false"]).in_sweep(0).aim, Some(false));
 }
 
 #[test]
@@ -65,26 +65,22 @@ claims.skipped = 0
 
 #[test]
 fn a_sweep_aims_at_early_commits_only_where_that_applies() {
-    let overrides = |text: &str, seed| {
-        ExtendedScenario::parse("s.toml", text, &[]).unwrap().in_sweep(seed).overrides.join(" ")
-    };
+    let overrides = |text: &str, seed| parse(text, &[]).in_sweep(seed).overrides.join(" ");
     assert_eq!(overrides(WORKERS, 0), "aim=true aim-early-commits=true");
     assert_eq!(overrides(WORKERS, 3), "");
     assert_eq!(overrides(ORDERS, 0), "aim=true");
     assert_eq!(overrides(&format!("{WORKERS}aim-early-commits = false"), 0), "aim=true");
-    assert_eq!(parse(WORKERS, &[]).in_sweep(0).overrides, ["aim=true"]);
 }
 
 #[test]
-fn an_extension_is_recorded_or_rejected_but_never_ignored() {
-    let scenario = ExtendedScenario::parse("s.toml", WORKERS, &[]).unwrap().in_sweep(1);
-    let (report, recording) = seedlog_sim::execute::record_extended(&scenario, WORKERS.into(), 1);
+fn the_settings_that_a_sweep_adds_are_recorded() {
+    let scenario = parse(WORKERS, &[]).in_sweep(1);
+    let (report, recording) = record(&scenario, WORKERS.into(), 1);
     assert!(report.repro.ends_with("--set aim=true --set aim-early-commits=true"));
     assert_ne!(report.digest, execute(&parse(WORKERS, &["aim=true"]), 1).digest);
     let recording = Recording::parse("run.toml", &recording.print()).unwrap();
-    assert_eq!(recording.extended_scenario().unwrap().extensions(), scenario.extensions());
-    let error = Scenario::parse("s.toml", WORKERS, &recording.overrides).unwrap_err();
-    assert_eq!(error.key, "aim-early-commits");
+    let recorded = recording.scenario().unwrap();
+    assert_eq!((recorded.aim, recorded.aim_early_commits), (Some(true), Some(true)));
 }
 
 #[test]

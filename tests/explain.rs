@@ -45,7 +45,7 @@ fn zoo_timelines_contain_no_ids_or_debug_output() {
 #[test]
 fn explain_shows_required_faults_point_of_no_return_and_rule() {
     for name in ["truncate-to-hw", "delayed-endtxn"] {
-        let (code, text) = sim(&format!("explain scenarios/zoo/{name}.toml --as-it-is --seeds 3"));
+        let (code, text) = sim(&format!("explain scenarios/zoo/{name}.toml --no-shrink --seeds 3"));
         assert_eq!(code, Some(1));
         assert!(text.lines().count() <= 25, "{text}");
         insta::assert_snapshot!(name, text);
@@ -159,10 +159,10 @@ fn branches_hold_without_the_crash_and_fail_after_it() {
     let violated = "4 violated  every running member of the ISR and ELR holds every committed \
                     record (invariant isr-complete)";
     let table = [
-        ("--at 1 --futures 4", 1, violated),
-        ("--at 1 --futures 4 --no-more-faults", 0, "4 held"),
-        ("--when epoch(orders-0)>=1 --futures 4 --no-more-faults", 1, violated),
-        ("--at 1 --futures 2..3", 1, "truncates its log"),
+        ("--at 1 --branches 4", 1, violated),
+        ("--at 1 --branches 4 --no-more-faults", 0, "4 held"),
+        ("--when epoch(orders-0)>=1 --branches 4 --no-more-faults", 1, violated),
+        ("--at 1 --branches 2..3", 1, "truncates its log"),
         ("--at 1000000", 2, ""),
     ];
     for (more, expected, output) in table {

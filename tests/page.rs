@@ -55,7 +55,7 @@ fn a_page_is_small_and_everything_on_it_works() {
     let runs = [("scenarios/zoo/truncate-to-hw.toml", 1), ("<img>.toml", 0)];
     for (run, verdict) in runs {
         let (code, text) =
-            sim_in(&folder, &format!("explain {run} --as-it-is --seeds 3 --html page.html"));
+            sim_in(&folder, &format!("explain {run} --no-shrink --seeds 3 --html page.html"));
         assert_eq!(code, Some(verdict), "{text}");
         let page = fs::read_to_string(folder.join("page.html")).unwrap();
         assert!(page.len() < 5_000_000, "{run}: {} bytes", page.len());

@@ -62,4 +62,3 @@ pub use crate::config::Config;
 pub use crate::http::{serve_listener, serve_until_shutdown as serve};
 pub use crate::log::open_once as open_log;
 pub use crate::store::{Memory, Store, StoreFuture};
-

@@ -308,7 +308,10 @@ fn a_killed_node_is_started_again_and_nothing_outlives_its_cluster() {
 fn invalid_ids_and_listeners_are_usage_errors() {
     for (args, message) in [
         // The former name of the flag is still accepted, so the error is about something else.
-        ("broker --allow-anyone --id 1 --voters 1@h:1", "--id 1 is the ID of a controller"),
+        (
+            "broker --allow-unauthenticated --id 1 --voters 1@h:1",
+            "--id 1 is the ID of a controller",
+        ),
         ("broker --id 1 --voters here", "\"here\": expected ID@HOST:PORT"),
         ("broker --id 1 --voters 1@h:1", "--id 1 is the ID of a controller"),
         ("broker --id 1 --voters 4@h:1,4@h:2", "controller 4 is listed twice"),

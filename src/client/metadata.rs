@@ -104,7 +104,6 @@ pub struct ObservedEpoch {
     pub epoch: LeaderEpoch,
 }
 
-
 impl ObservedEpoch {
     /// Returns the newer of two epochs. If they belong to different topics, returns `self` unless
     /// it has no epoch.

@@ -29,4 +29,3 @@ pub use setting::{
 pub use topic::{
     BrokerCompression, CleanupPolicy, GzipLevel, Lz4Level, TimestampType, TopicConfig, ZstdLevel,
 };
-

@@ -28,13 +28,6 @@ use crate::time::{Instant, Now};
 
 pub use internal::{kind_of, shard_of};
 
-pub use shard::{Draft, Shard, State};
-
-/// Former path of [`crate::metadata::timeline`], with the former name of its type.
-pub mod shard {
-    pub use crate::metadata::timeline::{Draft, State, Timeline as Shard};
-}
-
 /// The connection and correlation id of a request that awaits a response.
 pub type Requester = (ConnId, CorrelationId);
 

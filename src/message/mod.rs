@@ -38,7 +38,6 @@ pub mod raft;
 pub mod store;
 pub mod transaction;
 
-
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 

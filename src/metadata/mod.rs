@@ -19,4 +19,3 @@ pub use codec::Corrupt;
 pub use image::{BrokerImage, Image, PartitionImage, TopicImage};
 pub use record::MetadataRecord;
 pub use settings::{AGREED, LocalNode, config_entry};
-

@@ -31,5 +31,3 @@ pub use item::{Record, RecordHeader, RecordView, Records, check_records, records
 pub use summary::{RecordRequirements, RecordSummary, number, survey};
 
 pub(crate) use header::MAGIC_AT;
-
-

@@ -2,13 +2,14 @@
 #![expect(clippy::float_arithmetic, reason = "the values are only displayed")]
 
 use std::io;
+use std::sync::Arc;
 
 use seedlog::defect::Defect;
 
 use super::measure::{Measure, float, rounded};
 use crate::execute::finish;
 use crate::run::Run;
-use crate::scenario::ExtendedScenario;
+use crate::scenario::Scenario;
 
 pub(super) const BUGS: &str = "first-failure/bugs";
 pub(super) const NAMES: [&str; 2] = ["first-failure/settings", BUGS];
@@ -27,7 +28,7 @@ const SWARMS: [&str; 6] = [
 /// Scenarios that can fail, and the limits of the search in them.
 struct Case {
     name: &'static str,
-    scenarios: Vec<ExtendedScenario>,
+    scenarios: Vec<Arc<Scenario>>,
     /// A search ends after this many failures. More than one averages out the luck of the seeds.
     failures: u64,
     /// A search also ends after this many events.
@@ -43,8 +44,8 @@ struct Search {
     seconds: f64,
 }
 
-fn parse(text: &str, overrides: &[String]) -> ExtendedScenario {
-    ExtendedScenario::parse("bench.toml", text, overrides).expect("the scenario is valid")
+fn parse(text: &str, overrides: &[String]) -> Arc<Scenario> {
+    Scenario::parse("bench.toml", text, overrides).map(Arc::new).expect("the scenario is valid")
 }
 
 fn settings() -> Vec<Case> {
@@ -81,7 +82,7 @@ impl Case {
             let all = (0..).flat_map(|seed| self.scenarios.iter().map(move |it| (seed, it)));
             for (seed, scenario) in all {
                 let scenario = if aims { &scenario.in_sweep(seed) } else { scenario };
-                let report = finish(Run::extended(scenario, seed, true).quick());
+                let report = finish(Run::new(scenario, seed, true).quick());
                 events += report.events;
                 runs += 1;
                 failures += u64::from(report.is_red());

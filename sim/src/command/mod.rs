@@ -26,7 +26,7 @@ use seedlog_run::print;
 
 pub use print::{USAGE, out as print_out, report as print_report};
 pub use seedlog_commands::command::execute::{
-    advance, around, caught, execute, finish, first_difference, load, record, trace,
+    advance, around, caught, execute, finish, first_difference, record, trace,
 };
 pub use seedlog_commands::command::replay::{Replayed, replay};
 

@@ -1,8 +1,9 @@
 //! The message of a failed test, and the files that it names.
 
 use std::fmt::Write as _;
+use std::sync::Arc;
 
-use seedlog_run::execute::record_extended;
+use seedlog_run::execute::record;
 use seedlog_run::print::unwrapped_row as row;
 
 use super::Simulation;
@@ -11,7 +12,7 @@ use crate::analysis::explain::{LINES, Options, explain, page};
 use crate::analysis::shrink::{Effort, Failure, pinned};
 use crate::app::duration;
 use crate::run::Report;
-use crate::scenario::ExtendedScenario;
+use crate::scenario::Scenario;
 use crate::scenario::starter::read_scenario;
 
 /// The lines that follow the explanation.
@@ -28,7 +29,7 @@ pub enum DescribeError {
 /// Shrinks a failed run, and writes its page and its scenario. Returns the text for the test.
 pub fn describe(
     simulation: &Simulation,
-    scenario: &ExtendedScenario,
+    scenario: &Arc<Scenario>,
     report: &Report,
 ) -> Result<String, DescribeError> {
     let time = env_var("SHRINK").map(|time| duration(&time)).transpose();
@@ -36,7 +37,7 @@ pub fn describe(
         .map_err(|reason| DescribeError::ShrinkTime { reason })?
         .unwrap_or(simulation.shrink_time);
     let text = read_scenario(&simulation.file)?;
-    let (_, whole) = record_extended(scenario, text, report.seed);
+    let (_, whole) = record(scenario, text, report.seed);
     let mut effort = Effort::new(None, time);
     effort.threshold = 1;
     let shrinks = !time.is_zero();

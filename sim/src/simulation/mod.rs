@@ -20,7 +20,7 @@ use crate::analysis::sweep::{SeedResult, run_seed};
 use crate::app::{AppKind, AppTable, Feed, HostSetup, ProcessorKind, Registry};
 use crate::check::{ExpectedOutputs, Invariant};
 use crate::run::{Format, Report, Run, Trace, Verdict};
-use crate::scenario::{ExtendedScenario, Scenario};
+use crate::scenario::Scenario;
 use seedlog_run::execute::{finish, trace};
 use seedlog_run::print::{out as print_out, report as print_report};
 
@@ -127,16 +127,6 @@ impl Simulation {
         self
     }
 
-    /// Former name of [`Simulation::expect_output`].
-    #[doc(hidden)]
-    #[must_use]
-    pub fn promise<F>(self, name: &str, expected: F) -> Self
-    where
-        F: Fn(&ConsumedRecord) -> Vec<SendRecord> + Send + Sync + 'static,
-    {
-        self.expect_output(name, expected)
-    }
-
     /// Allows an additional key in each `[[app]]` of this kind. Read its value with
     /// [`HostSetup::own`].
     ///
@@ -221,9 +211,9 @@ impl Simulation {
     /// # Panics
     /// Panics if it cannot be read, does not use an addition, or has an expected output that cannot
     /// be checked.
-    fn scenario(&self) -> ExtendedScenario {
+    fn scenario(&self) -> Arc<Scenario> {
         let scenario =
-            match ExtendedScenario::load_with(&self.file, &self.overrides, &self.registry) {
+            match Scenario::load_with(&self.file, &self.overrides, &self.registry).map(Arc::new) {
                 Ok(scenario) => scenario,
                 Err(error) => panic!("{error}"),
             };
@@ -255,7 +245,7 @@ impl Simulation {
     /// Panics if the scenario cannot be read.
     #[must_use]
     pub fn run(&self, seed: u64) -> Report {
-        self.finish(Run::extended(&self.scenario(), seed, true))
+        self.finish(Run::new(&self.scenario(), seed, true))
     }
 
     /// Runs one seed and passes every event to `write`, in the format of `sim trace`.
@@ -293,8 +283,7 @@ impl Simulation {
         let scenario = self.scenario();
         let mut first = None;
         for seed in seeds {
-            let run =
-                |scenario: &ExtendedScenario| self.finish(Run::extended(scenario, seed, true));
+            let run = |scenario: &Arc<Scenario>| self.finish(Run::new(scenario, seed, true));
             let result = if is_sweep {
                 run_seed(&scenario, seed, |it| Some(run(it))).expect("the run is never canceled")
             } else {
@@ -354,8 +343,8 @@ impl Simulation {
     }
 
     /// Runs a report's seed again, and returns an error message if the result differs.
-    fn nondeterminism(&self, scenario: &ExtendedScenario, report: &Report) -> Option<String> {
-        let other = self.finish(Run::extended(scenario, report.seed, true));
+    fn nondeterminism(&self, scenario: &Arc<Scenario>, report: &Report) -> Option<String> {
+        let other = self.finish(Run::new(scenario, report.seed, true));
         let same = (&report.digest, report.events, &report.findings)
             == (&other.digest, other.events, &other.findings);
         (!same).then(|| {
@@ -386,8 +375,8 @@ fn is_sweep(seeds: &Range<u64>) -> bool {
     seeds.end.saturating_sub(seeds.start) > 1
 }
 
-fn traced(scenario: &ExtendedScenario, seed: u64, write: impl FnMut(&str)) -> Report {
-    let mut run = Run::extended(scenario, seed, true);
+fn traced(scenario: &Arc<Scenario>, seed: u64, write: impl FnMut(&str)) -> Report {
+    let mut run = Run::new(scenario, seed, true);
     run.watch.trace = Some(Trace::new(0, u64::MAX, Format::Text, Vec::new()));
     trace(run, u64::MAX, write)
 }

@@ -218,7 +218,7 @@ fn the_timeline_of_a_violation_shows_application_events() {
         context.emit(copied(record));
     });
     let report = duplicated.run(1);
-    let timeline = around(Run::extended(&duplicated.scenario(), 1, true), &report);
+    let timeline = around(Run::new(&duplicated.scenario(), 1, true), &report);
     assert!((3..=44).contains(&timeline.len()), "{timeline:#?}");
     for part in [" processes in-", " is assigned in-0", " emits out "] {
         assert!(timeline.iter().any(|line| line.contains(part)), "{part}: {timeline:#?}");
@@ -245,7 +245,7 @@ fn a_stuck_application_is_reported_with_its_record_and_error() {
             ["L0"],
             "an aborted and restarted transaction is not a hanging one"
         );
-        let timeline = around(Run::extended(&large.scenario(), 1, true), &report);
+        let timeline = around(Run::new(&large.scenario(), 1, true), &report);
         for part in [" processes in-0 offset 5 "].iter().chain(expected) {
             assert!(timeline.iter().any(|line| line.contains(part)), "{part}: {timeline:#?}");
         }

@@ -40,7 +40,6 @@ pub struct TestDriver<P> {
     pending: Option<StoreRequest>,
 }
 
-
 /// The actions that a processor requested for one record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProcessResult {
@@ -51,7 +50,6 @@ pub struct ProcessResult {
     pub call: Option<StoreRequest>,
     pub notes: Vec<ApplicationNote>,
 }
-
 
 impl ProcessResult {
     /// Returns whether the record is done.

@@ -52,7 +52,6 @@ use crate::message::coordinator::CoordinatorKind;
 use crate::record::{BatchHeader, Control, Records};
 use crate::time::Instant;
 
-
 /// The coordinator of the groups in one partition of `__consumer_offsets`.
 #[derive(Clone, Debug)]
 pub struct GroupCoordinator {

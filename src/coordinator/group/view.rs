@@ -27,7 +27,6 @@ pub struct CoordinatorView<'a> {
     pub end: Offset,
 }
 
-
 impl GroupCoordinator {
     #[must_use]
     pub fn inside(&self) -> CoordinatorView<'_> {

@@ -76,9 +76,6 @@ pub use subject::{Subject, mentions};
 use transaction::Transactions;
 pub use transaction::{Decision, TransactionOutcome, TransactionRef};
 
-
-
-
 /// The settings that the checkers need before a run starts.
 #[derive(Clone, Debug)]
 pub struct CheckSettings {

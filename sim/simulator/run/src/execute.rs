@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Once};
 
-use seedlog_cluster::scenario::{ExtendedScenario, Scenario};
+use seedlog_cluster::scenario::Scenario;
 use seedlog_invariants::panics::take_panic_source;
 
 use crate::cause::Cause;
@@ -43,13 +43,7 @@ pub fn caught<R>(work: impl FnOnce() -> R) -> std::thread::Result<R> {
 /// Runs a scenario with one seed until it ends or panics.
 #[must_use]
 pub fn execute(scenario: &Arc<Scenario>, seed: u64) -> Report {
-    execute_extended(&scenario.into(), seed)
-}
-
-/// Runs a scenario with its extensions. See [`execute`].
-#[must_use]
-pub fn execute_extended(scenario: &ExtendedScenario, seed: u64) -> Report {
-    finish(Run::extended(scenario, seed, true))
+    finish(Run::new(scenario, seed, true))
 }
 
 /// Continues a run until it ends or panics.
@@ -116,17 +110,7 @@ pub const CHECKPOINT: u64 = 1_000;
 /// Runs to the end and records all decisions.
 #[must_use]
 pub fn record(scenario: &Arc<Scenario>, text: String, seed: u64) -> (Report, Recording) {
-    record_extended(&scenario.into(), text, seed)
-}
-
-/// Records a run of a scenario with its extensions. See [`record`].
-#[must_use]
-pub fn record_extended(
-    scenario: &ExtendedScenario,
-    text: String,
-    seed: u64,
-) -> (Report, Recording) {
-    let mut run = Run::extended(scenario, seed, true);
+    let mut run = Run::new(scenario, seed, true);
     run.record();
     let (report, checkpoints) = observe(&mut run);
     let recording = Recording {

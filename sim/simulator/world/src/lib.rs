@@ -77,8 +77,6 @@ use self::queue::Queue;
 pub use self::seed::Seed;
 pub use crate::value::Draw;
 
-
-
 /// A state machine that a world can start, and restart after a crash.
 pub trait Node: Machine {
     type Config: Clone;

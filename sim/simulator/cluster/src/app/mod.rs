@@ -61,4 +61,3 @@ pub use processor::{ProcessorKind, host};
 pub use progress::{AppTally, Progress};
 pub use registry::{Registry, STORE};
 pub use table::{AppTable, FeedTable, duration, number, probability};
-

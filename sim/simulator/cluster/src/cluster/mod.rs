@@ -15,4 +15,3 @@ pub use process::{Process, Setup};
 pub use state::{QuorumState, ReplicaState};
 pub use timer::Timer;
 pub use view::{View, newest_image};
-

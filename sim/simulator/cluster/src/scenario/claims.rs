@@ -180,8 +180,6 @@ fn claim(root: &Table<'_>, location: Location, key: &str, value: &str) -> Result
     Ok(Claim { harm: kind, whose: scope, most: max })
 }
 
-
-
 #[cfg(test)]
 mod tests {
     use super::*;

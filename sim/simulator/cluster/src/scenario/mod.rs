@@ -12,7 +12,6 @@ pub mod deployment;
 mod draw;
 mod drawn;
 mod environment;
-mod extended;
 mod fault_budget;
 mod faults;
 pub mod group;
@@ -43,7 +42,6 @@ mod workload;
 pub use client::{Client, CommitPosition};
 pub use draw::DrawnSetting;
 pub use environment::{ClockErrors, DiskTimes, Network, RatioRange};
-pub use extended::{ExtendedScenario, Extensions};
 pub use fault_budget::FaultBudget;
 pub use faults::{FaultKind, FaultSource, Target};
 pub use group::{CommitMode, GroupWork, MemberDelivery, Workers};
@@ -58,8 +56,6 @@ pub use topics::Topic;
 pub use transactions::TransactionSettings;
 pub use trigger::Trigger;
 pub use workload::WorkloadSettings;
-
-
 
 #[cfg(test)]
 mod tests;

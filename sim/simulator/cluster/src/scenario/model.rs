@@ -26,8 +26,6 @@ use super::workload::WorkloadSettings;
 use crate::app::{AppTable, FeedTable};
 
 /// A cluster, a workload, faults, and the claim that they test.
-///
-/// [`ExtendedScenario`](super::ExtendedScenario) adds the settings that have no field here.
 #[derive(Clone, Debug)]
 pub struct Scenario {
     /// The file name without its extension.
@@ -35,11 +33,16 @@ pub struct Scenario {
     /// The path as the user gave it.
     pub file: Arc<str>,
     pub claim: String,
-    /// The `--set` overrides as the user gave them, for the command that reproduces a run. They
-    /// also carry the `aim` key: see [`Scenario::aim`].
+    /// The `--set` overrides as the user gave them, for the command that reproduces a run.
     pub overrides: Vec<String>,
     /// The default seed.
     pub seed: u64,
+    /// Whether faults wait for a moment at which something is at risk. Without the key, a single
+    /// run is not aimed, and a sweep decides by seed.
+    pub aim: Option<bool>,
+    /// Whether an aimed crash also waits for a commit that covers an unfinished record. Without
+    /// the key, it does so only in a sweep.
+    pub aim_early_commits: Option<bool>,
     pub cluster: Servers,
     pub topics: Vec<Topic>,
     pub broker: BrokerConfig,

@@ -8,7 +8,6 @@ use seedlog::defect::{Defect, Defects};
 use seedlog::ids::TopicName;
 use seedlog::time::Duration;
 
-use super::aim;
 use super::apps::{self, unwritten};
 use super::changes::{added_brokers, check_changes};
 use super::claims::claims;
@@ -17,7 +16,6 @@ use super::conflict::check_conflicts;
 use super::draw::DrawnSetting;
 use super::drawn::try_all;
 use super::environment::{clock, disk, network};
-use super::extended::{ExtendedScenario, Extensions};
 use super::fault_budget::fault_budget;
 use super::faults::faults;
 use super::group::GroupWork;
@@ -69,18 +67,6 @@ impl Scenario {
         overrides: &[String],
         registry: &Registry,
     ) -> Result<Scenario, Error> {
-        Scenario::read(file, text, overrides, registry, Extensions::read_aim)
-            .map(ExtendedScenario::into_base)
-    }
-
-    /// Normalizes the settings of a scenario, and reads its sections.
-    fn read(
-        file: &str,
-        text: &str,
-        overrides: &[String],
-        registry: &Registry,
-        read_extensions: fn(&mut Table<'_>) -> Result<Extensions, Error>,
-    ) -> Result<ExtendedScenario, Error> {
         let mut text = Text::parse_scenario(file, text, overrides)?;
         let notes = include::resolve(&mut text)?;
         let text = &text;
@@ -111,12 +97,15 @@ impl Scenario {
             servers::configs(&mut root, text, &cluster, is_wide(&topics))?;
         let (phases, has_liveness) = phases(&mut root)?;
         let (require, limits) = requirements(&mut root, &workload)?;
-        let extensions = read_extensions(&mut root)?;
+        let aim = root.boolean("aim")?;
+        let aim_early_commits = root.boolean("aim-early-commits")?;
         let scenario = Scenario {
             name: stem(&text.file),
             file: Arc::clone(&text.file),
             claim: text.claim.clone(),
-            overrides: aim::overrides(extensions.aim, overrides),
+            overrides: overrides.to_vec(),
+            aim,
+            aim_early_commits,
             seed: root.number("seed", 0, u64::MAX)?.unwrap_or(1),
             broker,
             controller,
@@ -157,7 +146,7 @@ impl Scenario {
         let mut scenario = validate(scenario, root, text)?;
         scenario.phases.liveness =
             if has_liveness { phases.liveness } else { scenario.recovery_time() };
-        Ok(ExtendedScenario { base: Arc::new(scenario), extensions })
+        Ok(scenario)
     }
 
     /// Loads a scenario file, or a starter by its name.
@@ -178,37 +167,6 @@ impl Scenario {
         registry: &Registry,
     ) -> Result<Scenario, Error> {
         Scenario::parse_with(&path.display().to_string(), &read_text(path)?, overrides, registry)
-    }
-}
-
-impl ExtendedScenario {
-    /// Parses a scenario from text. `file` is the name to show in errors.
-    ///
-    /// # Errors
-    /// Returns the first error, with its location and a suggested fix.
-    pub fn parse(file: &str, text: &str, overrides: &[String]) -> Result<Self, Error> {
-        Scenario::read(file, text, overrides, &Registry::current(), Extensions::read)
-    }
-
-    /// Loads a scenario file, or a starter by its name.
-    ///
-    /// # Errors
-    /// If the scenario cannot be read or is invalid.
-    pub fn load(path: &Path, overrides: &[String]) -> Result<Self, Error> {
-        Self::load_with(path, overrides, &Registry::current())
-    }
-
-    /// Loads a scenario that can use the application and feed kinds in `registry`.
-    ///
-    /// # Errors
-    /// See [`ExtendedScenario::load`].
-    pub fn load_with(
-        path: &Path,
-        overrides: &[String],
-        registry: &Registry,
-    ) -> Result<Self, Error> {
-        let file = path.display().to_string();
-        Scenario::read(&file, &read_text(path)?, overrides, registry, Extensions::read)
     }
 }
 

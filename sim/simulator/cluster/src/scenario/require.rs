@@ -117,4 +117,3 @@ pub(super) fn requirements(
     }
     Ok((list, limits))
 }
-

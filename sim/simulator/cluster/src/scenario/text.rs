@@ -394,7 +394,6 @@ pub(super) fn relocate(value: Value, location: Location) -> Value {
     Value { kind, place: location }
 }
 
-
 #[cfg(test)]
 mod tests {
     use super::*;

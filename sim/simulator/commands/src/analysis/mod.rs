@@ -8,5 +8,5 @@ pub mod shrink;
 pub mod sweep;
 pub mod verify;
 
-use seedlog_run::execute::{self, execute_extended};
+use seedlog_run::execute::{self, execute};
 use seedlog_run::print;

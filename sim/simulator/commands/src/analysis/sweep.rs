@@ -1,13 +1,15 @@
 //! Runs one seed of a sweep, for `sim sweep` and for the library.
 
+use std::sync::Arc;
+
 use crate::delivery::Note;
 use crate::run::{Report, Verdict};
-use crate::scenario::ExtendedScenario;
+use crate::scenario::Scenario;
 
 /// The run that counts for a seed.
 pub struct SeedResult {
     /// The scenario that reproduces it.
-    pub scenario: ExtendedScenario,
+    pub scenario: Arc<Scenario>,
     pub report: Report,
     /// Whether it replaces an aimed run that was undecided.
     pub is_fallback: bool,
@@ -20,9 +22,9 @@ pub struct SeedResult {
 /// unsafe settings, a claim that could not be judged may hide a loss, so only a missed `require` is
 /// replaced then.
 pub fn run_seed(
-    original: &ExtendedScenario,
+    original: &Arc<Scenario>,
     seed: u64,
-    run: impl Fn(&ExtendedScenario) -> Option<Report>,
+    run: impl Fn(&Arc<Scenario>) -> Option<Report>,
 ) -> Option<SeedResult> {
     let scenario = original.in_sweep(seed);
     let report = run(&scenario)?;

@@ -10,7 +10,7 @@ use seedlog_run::delivery::Fix;
 use super::progress::is_interrupted;
 use super::{execute, parallel};
 use crate::run::{Recording, Report, Run, Verdict};
-use crate::scenario::{ExtendedScenario, Scenario};
+use crate::scenario::Scenario;
 
 /// The maximum number of candidates in one combination.
 const DEPTH: usize = 3;
@@ -74,9 +74,9 @@ impl Experiment<'_> {
     }
 
     /// Returns the scenario with more overrides, or `None` if they make it invalid.
-    fn scenario(&self, set: &[String]) -> Option<ExtendedScenario> {
+    fn scenario(&self, set: &[String]) -> Option<Arc<Scenario>> {
         let overrides = [self.overrides, set].concat();
-        ExtendedScenario::parse(self.file, self.text, &overrides).ok()
+        Scenario::parse(self.file, self.text, &overrides).map(Arc::new).ok()
     }
 
     fn sample(&self, report: &Report) -> Sample {
@@ -152,7 +152,7 @@ pub struct Search<'a> {
     experiment: &'a Experiment<'a>,
     report: &'a Report,
     shrunk: Option<&'a Recording>,
-    original: ExtendedScenario,
+    original: Arc<Scenario>,
     /// The failing seed, then the seeds that have rejected a fix, then the other fresh seeds.
     seeds: Vec<u64>,
     /// The results without a fix, by seed.
@@ -231,7 +231,7 @@ impl<'a> Search<'a> {
         tallies.min_by_key(|(_, tally)| tally.with * 1_000 / tally.runs)
     }
 
-    fn test(&mut self, fix: &Fix, scenario: &ExtendedScenario) -> Result<Passed, Rejection> {
+    fn test(&mut self, fix: &Fix, scenario: &Arc<Scenario>) -> Result<Passed, Rejection> {
         let (seeds, failed) = self.tally(scenario, true);
         if let Some(failed) = failed {
             // A seed that rejects one fix is likely to reject the next.
@@ -256,19 +256,19 @@ impl<'a> Search<'a> {
 
     /// Runs the seeds with a fix and without it. Returns the results of the fresh seeds, and the
     /// first run that fails with the fix. With `stops`, that run is the last one.
-    fn tally(&mut self, scenario: &ExtendedScenario, stops: bool) -> (Tally, Option<Report>) {
+    fn tally(&mut self, scenario: &Arc<Scenario>, stops: bool) -> (Tally, Option<Report>) {
         let Search { experiment, original, seeds, baseline, min_seeds, runner, .. } = &*self;
         let run = |at: usize| {
-            let run = |scenario: &ExtendedScenario| {
+            let run = |scenario: &Arc<Scenario>| {
                 let is_needed = (1..=*min_seeds).contains(&at) && !is_interrupted();
                 (!(experiment.is_canceled)() || is_needed).then(|| {
                     if let Some(runner) = runner {
-                        return runner(scenario.base(), seeds[at]);
+                        return runner(scenario, seeds[at]);
                     }
                     // Only the digest of the failing seed is compared.
                     execute::finish(match at {
-                        0 => Run::extended(scenario, seeds[at], true),
-                        _ => Run::extended(&scenario.in_sweep(seeds[at]), seeds[at], true).quick(),
+                        0 => Run::new(scenario, seeds[at], true),
+                        _ => Run::new(&scenario.in_sweep(seeds[at]), seeds[at], true).quick(),
                     })
                 })
             };
@@ -365,7 +365,7 @@ mod tests {
             is_canceled: &|| false,
         };
         let scenario = experiment.scenario(&[]).expect("the scenario is valid");
-        experiment.first_fix(&execute::execute_extended(&scenario, 1), None)
+        experiment.first_fix(&execute(&scenario, 1), None)
     }
 
     #[test]

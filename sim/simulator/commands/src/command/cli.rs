@@ -652,19 +652,4 @@ pub(super) mod tests {
         assert!(shard("0/8").is_err());
         assert!(shard("9/8").is_err());
     }
-
-    #[test]
-    fn former_flag_names_are_aliases() {
-        for (old, new) in [
-            ("fork s --at 1 --futures 3", "fork s --at 1 --branches 3"),
-            ("explain s --as-it-is", "explain s --no-shrink"),
-            ("replay r --notes", "replay r --state-changes"),
-        ] {
-            let parse = |line: &str| {
-                let cli = Cli::try_parse_from(std::iter::once("sim").chain(line.split(' ')));
-                format!("{:?}", cli.expect(line))
-            };
-            assert_eq!(parse(old), parse(new));
-        }
-    }
 }

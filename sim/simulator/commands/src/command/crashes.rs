@@ -42,7 +42,7 @@ struct Recovery {
 /// Runs `sim crashes`, and returns the exit code of the worst verdict.
 pub fn command(args: &CrashesArgs) -> Result<u8, CommandError> {
     let (scenario, seed) = execute::load_selected(&args.selector)?;
-    let mut run = Run::extended(&scenario, seed, true);
+    let mut run = Run::new(&scenario, seed, true);
     let steps = writes_by_step(run.clone())?;
     let all = steps.last().copied().unwrap_or(0);
     let (first, end) = args.writes.map_or((0, all), |writes| (writes.first, writes.end.min(all)));

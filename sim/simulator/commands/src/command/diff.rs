@@ -1,13 +1,14 @@
 //! `sim diff`: finds the first event at which two runs diverge.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use super::cli::DiffArgs;
 use super::error::CommandError;
 use super::execute::first_difference;
 use super::{execute, print};
 use crate::run::{Format, Run, Trace};
-use crate::scenario::ExtendedScenario;
+use crate::scenario::Scenario;
 
 /// Steps both runs together, and compares their digests after every event.
 pub fn command(args: &DiffArgs) -> Result<u8, CommandError> {
@@ -16,7 +17,7 @@ pub fn command(args: &DiffArgs) -> Result<u8, CommandError> {
     set.extend(args.other_set.iter().cloned());
     let other_seed = args.other_seed.unwrap_or(seed);
     let (other, _) = execute::load_file(&args.other, &set, Some(other_seed))?;
-    let runs = (Run::extended(&one, seed, true), Run::extended(&other, other_seed, true));
+    let runs = (Run::new(&one, seed, true), Run::new(&other, other_seed, true));
     let diverged = first_difference(runs.0, runs.1);
     let Some(event) = diverged else {
         print::out("the runs are the same\n");
@@ -40,13 +41,10 @@ const SEARCH_EVENTS: u64 = 10_000;
 
 /// Returns the first event at which the traces differ, and the end of both traces. The digests can
 /// differ earlier, because a trace omits details of each event.
-fn first_trace_difference(
-    runs: [(&ExtendedScenario, u64); 2],
-    event: u64,
-) -> (u64, [Vec<String>; 2]) {
+fn first_trace_difference(runs: [(&Arc<Scenario>, u64); 2], event: u64) -> (u64, [Vec<String>; 2]) {
     let from = event.saturating_sub(CONTEXT_EVENTS);
     let mut runs = runs.map(|(scenario, seed)| {
-        let mut run = Run::extended(scenario, seed, true);
+        let mut run = Run::new(scenario, seed, true);
         run.watch.trace = Some(Trace::new(from, u64::MAX, Format::Text, Vec::new()));
         run
     });
@@ -77,9 +75,9 @@ mod tests {
 
     #[test]
     fn the_printed_traces_differ_in_their_last_event() {
-        let scenario = ExtendedScenario::parse("s.toml", "# Nothing is lost.", &[]);
+        let scenario = Scenario::parse("s.toml", "# Nothing is lost.", &[]).map(Arc::new);
         let scenario = scenario.expect("the scenario is valid");
-        let runs = || [1, 2].map(|seed| Run::extended(&scenario, seed, true));
+        let runs = || [1, 2].map(|seed| Run::new(&scenario, seed, true));
         let [one, other] = runs();
         let event = first_difference(one, other).expect("seeds differ");
         let (at, [one, other]) = first_trace_difference([(&scenario, 1), (&scenario, 2)], event);

@@ -12,21 +12,12 @@ use super::output::{CommandReport, FileKind, Output, check_files};
 use super::progress::finish_with_bar;
 use super::{held, print};
 use crate::run::{Recording, Run};
+use crate::scenario::Scenario;
 use crate::scenario::starter::read_scenario;
 use crate::scenario::text::read_file;
-use crate::scenario::{ExtendedScenario, Scenario};
 
-/// Loads the scenario of a run without its extensions, and returns it with the seed.
-///
-/// # Errors
-/// Returns a one-line message for the user.
-pub fn load(selector: &RunSelector) -> Result<(Arc<Scenario>, u64), String> {
-    let (scenario, seed) = load_selected(selector).map_err(|error| error.to_string())?;
-    Ok((Arc::clone(scenario.base()), seed))
-}
-
-/// Loads the scenario of a run with its extensions, and returns it with the seed.
-pub fn load_selected(selector: &RunSelector) -> Result<(ExtendedScenario, u64), CommandError> {
+/// Loads the scenario of a run, and returns it with the seed.
+pub fn load_selected(selector: &RunSelector) -> Result<(Arc<Scenario>, u64), CommandError> {
     load_file(&selector.scenario, &selector.set, selector.seed)
 }
 
@@ -35,7 +26,7 @@ pub fn load_file(
     path: &Path,
     set: &[String],
     seed: Option<u64>,
-) -> Result<(ExtendedScenario, u64), CommandError> {
+) -> Result<(Arc<Scenario>, u64), CommandError> {
     let mut scenarios = load_all(std::slice::from_ref(&path), set)?;
     let scenario = scenarios.pop().expect("there is one scenario per path");
     let seed = seed.unwrap_or(scenario.seed);
@@ -46,9 +37,9 @@ pub fn load_file(
 pub fn load_all(
     paths: &[impl AsRef<Path>],
     set: &[String],
-) -> Result<Vec<ExtendedScenario>, CommandError> {
+) -> Result<Vec<Arc<Scenario>>, CommandError> {
     let load = |path: &Path| {
-        let scenario = ExtendedScenario::load(path, set);
+        let scenario = Scenario::load(path, set).map(Arc::new);
         scenario.map_err(|error| other_kind(path).map_or(error.into(), CommandError::Recording))
     };
     let scenarios = paths.iter().map(|path| load(path.as_ref())).collect::<Result<Vec<_>, _>>()?;
@@ -84,13 +75,13 @@ pub fn command(args: &RunArgs) -> Result<u8, CommandError> {
             let text = read_scenario(&args.selector.scenario)?;
             let file = FileKind::RunRecording.at(path);
             check_files([file.clone()], &[&args.selector.scenario])?;
-            let (report, recording) = record_extended(&scenario, text, seed);
+            let (report, recording) = record(&scenario, text, seed);
             file.write(&recording.print())?;
             report
         }
-        None => finish_with_bar(Run::extended(&scenario, seed, !args.no_checks)),
+        None => finish_with_bar(Run::new(&scenario, seed, !args.no_checks)),
     };
-    let again = || Run::extended(&scenario, seed, true);
+    let again = || Run::new(&scenario, seed, true);
     let text = if args.json {
         // The text of a violation needs a second run.
         String::new()

@@ -38,7 +38,7 @@ pub fn command(args: &ExplainArgs) -> Result<u8, CommandError> {
     )?;
     let command = |path| format!("{} --html {}", command_of(args), word(path));
     let page = output.html.map(|path| page(&explained, &command(path)));
-    let text = explained.print() + &held::next_steps(&explained.report, &whole.scenario()?);
+    let text = explained.print() + &held::next_steps(&explained.report, whole.scenario()?.as_ref());
     let report = CommandReport::new(explained.report.verdict, text, serde_json::Value::Null);
     let exit_code = output.write(CommandReport { page, ..report })?;
     Ok(if is_interrupted() { INTERRUPTED } else { exit_code })

@@ -15,7 +15,7 @@ use crate::world::Seed;
 /// Runs all branches, and returns the exit code of the worst verdict.
 pub fn command(args: &ForkArgs) -> Result<u8, CommandError> {
     let (scenario, seed) = execute::load_selected(&args.selector)?;
-    let mut run = Run::extended(&scenario, seed, true);
+    let mut run = Run::new(&scenario, seed, true);
     if args.branches.end - args.branches.first == 1 {
         run.narrate();
     }

@@ -77,7 +77,7 @@ fn rows<T: Send>(
 /// Runs a scenario file with its own seed.
 fn run(path: &Path, set: &[String]) -> Result<Report, CommandError> {
     let (scenario, seed) = execute::load_file(path, set, None)?;
-    Ok(execute::execute_extended(&scenario, seed))
+    Ok(execute::execute(&scenario, seed))
 }
 
 fn scenarios(folder: &Path) -> Result<String, CommandError> {
@@ -143,7 +143,7 @@ fn repros(folder: &Path) -> Result<String, CommandError> {
         let selector = RunSelector { scenario: path.into(), seed: None, set: Vec::new() };
         let recording = shrink::load_or_record(&selector)?;
         let (report, size) = shrink::measure(&recording);
-        let scenario = recording.extended_scenario()?;
+        let scenario = recording.scenario()?;
         let failure = Failure::of(&report).filter(|_| Path::new(&recording.file) == path);
         let repro_count = failure.map(|failure| shrink::repro_count(&scenario, &failure, 1));
         let row = format!(

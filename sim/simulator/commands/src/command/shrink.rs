@@ -108,5 +108,5 @@ pub fn load_or_record(selector: &RunSelector) -> Result<Recording, CommandError>
         return Ok(recording);
     }
     let (scenario, seed) = execute::load_selected(selector)?;
-    Ok(execute::record_extended(&scenario, text, seed).1)
+    Ok(execute::record(&scenario, text, seed).1)
 }

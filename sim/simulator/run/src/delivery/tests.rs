@@ -5,10 +5,12 @@ mod guarantees;
 mod levels;
 mod verdicts;
 
-use seedlog_cluster::scenario::ExtendedScenario;
+use std::sync::Arc;
+
+use seedlog_cluster::scenario::Scenario;
 use seedlog_cluster::scenario::claims::ClaimKind;
 
-use crate::execute::execute_extended;
+use crate::execute::execute;
 use crate::run::{Report, Verdict};
 
 /// Runs a scenario that consists of these lines.
@@ -18,9 +20,10 @@ fn run(lines: &str) -> Report {
 
 fn run_with(lines: &str, overrides: &[String]) -> Report {
     let text = format!("# Records are there.\n{lines}");
-    let scenario = ExtendedScenario::parse("s.toml", &text, overrides)
+    let scenario = Scenario::parse("s.toml", &text, overrides)
+        .map(Arc::new)
         .unwrap_or_else(|error| panic!("{error}"));
-    execute_extended(&scenario, 1)
+    execute(&scenario, 1)
 }
 
 /// Returns the count and cause of the only statement about a harm.

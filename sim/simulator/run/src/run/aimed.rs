@@ -25,7 +25,7 @@ pub(super) struct Aimed {
 impl Run {
     /// Schedules the first fault of every source.
     pub(super) fn begin_faults(&mut self) {
-        if self.extensions.aim != Some(true) || self.faults.sources.is_empty() {
+        if self.scenario.aim != Some(true) || self.faults.sources.is_empty() {
             return self.faults.begin(&mut self.world);
         }
         let aim = Aim::new(&self.scenario, self.world.seed());
@@ -95,7 +95,6 @@ impl Run {
         let end = Instant::ZERO + until.since(Instant::ZERO).saturating_sub(MARGIN);
         let mut cx = Context {
             survivors: self.survivors(),
-            extensions: &self.extensions,
             risks: self.watch.risks.as_ref()?,
             is_holding: &|name| self.held.count(name, &self.world) > 0,
             early_commit_until: &|process| self.member_at(process)?.early_commit_until(),

@@ -10,12 +10,6 @@ use super::Watch;
 use crate::workload::{ClientEvent, Sent};
 
 impl Watch {
-    /// Former name of [`Watch::forward_all`].
-    #[doc(hidden)]
-    pub fn tell(&mut self, events: &mut Vec<ClientEvent>, now: Instant) {
-        self.forward_all(events, now);
-    }
-
     /// Forwards all client events, and empties the list.
     pub fn forward_all(&mut self, events: &mut Vec<ClientEvent>, now: Instant) {
         for event in events.drain(..) {

@@ -50,7 +50,7 @@ use std::sync::Arc;
 use seedlog::time::{Duration, Instant, millis};
 use seedlog_cluster::cluster::{self, Cluster, Process, Timer, View};
 use seedlog_cluster::scenario::script::{Action, Condition, ProcessAct, Role};
-use seedlog_cluster::scenario::{Error, ExtendedScenario, Extensions, Scenario};
+use seedlog_cluster::scenario::{Error, Scenario};
 use seedlog_conformance::Conformance;
 use seedlog_world::{Fault, Lifecycle, ProcessId, Seed, Stepped, World};
 
@@ -82,8 +82,6 @@ pub use timeline::Timeline;
 pub use trace::{Format, Trace, shorten};
 pub use watch::{Coverage, Watch};
 
-
-
 /// Why a run ended early.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stop {
@@ -110,7 +108,6 @@ pub struct Run {
     pub workload: Workload,
     pub faults: Faults,
     pub decisions: Decisions,
-    extensions: Extensions,
     aimed: Option<Box<aimed::Aimed>>,
     metadata: Metadata,
     links: LinkFaults,
@@ -145,14 +142,8 @@ impl Run {
     /// Creates a run before its first event, with all checkers or with none.
     #[must_use]
     pub fn new(scenario: &Arc<Scenario>, seed: u64, with_checkers: bool) -> Self {
-        Run::extended(&scenario.into(), seed, with_checkers)
-    }
-
-    /// Creates a run of a scenario with its extensions. See [`Run::new`].
-    #[must_use]
-    pub fn extended(extended: &ExtendedScenario, seed: u64, with_checkers: bool) -> Self {
         let seed = Seed(seed);
-        let scenario = extended.base().drawn_by(seed);
+        let scenario = scenario.drawn_by(seed);
         let (mut world, cluster) = cluster::build(&scenario, seed);
         if scenario.is_wide() {
             world.set_self_checks(Some(WIDE_SELF_CHECKS));
@@ -175,7 +166,6 @@ impl Run {
             watch,
             faults: Faults::new(&scenario, seed),
             decisions: Decisions::default(),
-            extensions: extended.extensions().clone(),
             aimed: None,
             metadata: Metadata::default(),
             links: LinkFaults::new(config.network),
@@ -197,8 +187,8 @@ impl Run {
     /// # Errors
     /// Fails if the recorded scenario cannot be parsed.
     pub fn replaying(recording: Recording, delays: Option<u64>) -> Result<Run, Error> {
-        let scenario = recording.extended_scenario()?;
-        let mut run = Run::extended(&scenario, recording.seed, true);
+        let scenario = recording.scenario()?;
+        let mut run = Run::new(&scenario, recording.seed, true);
         run.faults.sources.clear();
         run.faults.atlas_on = recording.atlas_on;
         for (at, _) in &recording.decisions {

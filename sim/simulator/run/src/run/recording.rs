@@ -8,7 +8,7 @@ use seedlog_cluster::cluster::Cluster;
 use seedlog_cluster::scenario::read::Table;
 use seedlog_cluster::scenario::script::{Action, Names, action};
 use seedlog_cluster::scenario::text::Text;
-use seedlog_cluster::scenario::{Error, ExtendedScenario, Scenario};
+use seedlog_cluster::scenario::{Error, Scenario};
 use seedlog_world::Chances;
 
 use super::chance;
@@ -63,7 +63,7 @@ impl Recording {
     /// Panics if the recorded scenario cannot be parsed.
     #[must_use]
     pub fn cluster(&self) -> Cluster {
-        let scenario = ExtendedScenario::parse(&self.file, &self.text, &self.overrides);
+        let scenario = Scenario::parse(&self.file, &self.text, &self.overrides);
         Cluster::of(&scenario.expect("the scenario was parsed before"))
     }
 
@@ -95,23 +95,15 @@ impl Recording {
     ///
     /// # Errors
     /// Fails if the recorded scenario cannot be parsed.
-    pub fn scenario(&self) -> Result<Scenario, Error> {
-        self.extended_scenario().map(ExtendedScenario::into_base)
-    }
-
-    /// Returns the scenario with its extensions, and with the values that the run drew.
-    ///
-    /// # Errors
-    /// Fails if the recorded scenario cannot be parsed.
-    pub fn extended_scenario(&self) -> Result<ExtendedScenario, Error> {
-        let mut scenario = ExtendedScenario::parse(&self.file, &self.text, &self.overrides)?;
-        scenario.base_mut().fix(&self.drawn).map_err(|message| Error {
+    pub fn scenario(&self) -> Result<Arc<Scenario>, Error> {
+        let mut scenario = Scenario::parse(&self.file, &self.text, &self.overrides)?;
+        scenario.fix(&self.drawn).map_err(|message| Error {
             place: self.file.clone(),
             key: "drawn".into(),
             what: message,
             cure: "record the run again".into(),
         })?;
-        Ok(scenario)
+        Ok(Arc::new(scenario))
     }
 
     /// Serializes the recording as TOML.
@@ -185,7 +177,7 @@ impl Recording {
         let drawn = strings("drawn")?.into_iter().map(pair).collect();
         let has_budget = root.boolean("atlas")?.unwrap_or(true);
         let events = root.number("events", 0, u64::MAX)?.unwrap_or(0);
-        let scenario = ExtendedScenario::parse(&scenario_file, &scenario_text, &overrides)?;
+        let scenario = Scenario::parse(&scenario_file, &scenario_text, &overrides)?;
         let names = Cluster::of(&scenario).names();
         let recording = Recording {
             file: scenario_file,

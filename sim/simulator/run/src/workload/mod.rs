@@ -40,7 +40,6 @@ pub use member::MemberClient;
 pub use producer::{ProducerClient, source};
 pub use transactor::{Due, Next, TransactionTotals, Transactor};
 
-
 /// The number of operations by result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct History {

@@ -9,7 +9,7 @@ use std::path::Path;
 use seedlog_config_files::{MAX_BYTES, Origin};
 
 use super::ScanOptions;
-use crate::scenario::ExtendedScenario;
+use crate::scenario::Scenario;
 use crate::scenario::text::Error;
 
 /// A binary file has a zero byte in such a start.
@@ -80,7 +80,7 @@ pub fn client_setting(path: &Path, scan: &ScanOptions) -> Option<Error> {
     let (line, key) =
         (1..).zip(text.lines()).find_map(|(at, line)| Some((at, setting_in(line)?)))?;
     let file = path.display().to_string();
-    let is_scenario = extension == "toml" && ExtendedScenario::parse(&file, &text, &[]).is_ok();
+    let is_scenario = extension == "toml" && Scenario::parse(&file, &text, &[]).is_ok();
     if is_scenario || scan.is_report.is_some_and(|is_report| is_report(&text)) {
         return None;
     }

@@ -545,7 +545,6 @@ fn disk(cursor: &mut Cursor) -> Result<DiskAct, String> {
     })
 }
 
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -62,7 +62,6 @@ pub enum OnTimeout {
     End,
 }
 
-
 /// Reads all `[[step]]` tables.
 ///
 /// # Errors
@@ -185,5 +184,3 @@ fn binding(text: &str, names: &Names) -> Result<(String, Binding), String> {
     cursor.end()?;
     Ok((name, bound))
 }
-
-

@@ -3,7 +3,7 @@
 use seedlog::config::AppConfig;
 
 use crate::app::Registry;
-use crate::scenario::ExtendedScenario;
+use crate::scenario::Scenario;
 
 const MANUAL: &str = include_str!("../language.md");
 
@@ -34,7 +34,7 @@ const TABLES: [(&str, &str, &str); 16] = [
 /// Returns the keys of a table, from the error message for an unknown key.
 fn keys(header: &str, needs: &str) -> Vec<String> {
     let text = format!("{header}\n{needs}\n{} = 1\n", "q".repeat(60));
-    let error = ExtendedScenario::parse("s.toml", &text, &[]);
+    let error = Scenario::parse("s.toml", &text, &[]);
     let error = error.expect_err("the key is unknown").to_string();
     let (_, keys) = error.split_once("unknown key; one of: ").unwrap_or_else(|| panic!("{error}"));
     keys.split(", ").map(str::to_owned).collect()

@@ -29,6 +29,7 @@ mod variants;
 use std::cmp::Ordering;
 use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
 
 pub use self::changes::Changes;
 use self::draft::Draft;
@@ -37,10 +38,10 @@ pub use self::failure::Failure;
 pub use self::needless::without_needless_faults;
 pub use self::recorded::replay;
 use self::variants::{Goal, RunVariant};
-use super::{execute, execute_extended, parallel};
+use super::{execute, parallel};
 use crate::delivery::{counted, thousands};
 use crate::run::{Recording, Report, Size, shell_word};
-use crate::scenario::{Error, ExtendedScenario};
+use crate::scenario::{Error, Scenario};
 
 /// The seeds that validate a script. The search never uses them.
 pub const VALIDATION_SEEDS: Range<u64> = 100..120;
@@ -114,8 +115,8 @@ pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Result
     let is_script = script.is_some();
     let (report, recording) = match script {
         Some(text) => {
-            let scenario = ExtendedScenario::parse(&whole.file, &text, &[])?;
-            execute::record_extended(&scenario, text, scenario.seed)
+            let scenario = Scenario::parse(&whole.file, &text, &[]).map(Arc::new)?;
+            execute::record(&scenario, text, scenario.seed)
         }
         None => execute::observe_again(small).expect("the scenario was parsed before"),
     };
@@ -133,9 +134,9 @@ pub fn pinned(whole: &Recording, failure: &Failure, effort: &Effort) -> Result<S
 }
 
 /// Counts the validation seeds with which a scenario has `failure`.
-pub fn repro_count(scenario: &ExtendedScenario, failure: &Failure, threads: usize) -> usize {
+pub fn repro_count(scenario: &Arc<Scenario>, failure: &Failure, threads: usize) -> usize {
     let seeds: Vec<u64> = VALIDATION_SEEDS.collect();
-    let attempt = |at: usize| failure.is_in(&execute_extended(scenario, seeds[at]));
+    let attempt = |at: usize| failure.is_in(&execute(scenario, seeds[at]));
     parallel::until(threads, seeds.len(), attempt, |_| false).into_iter().filter(|is| *is).count()
 }
 
@@ -147,8 +148,8 @@ fn validate(goal: &Goal<'_>, draft: &Draft) -> (usize, Option<String>) {
     if repro_count < goal.effort.threshold {
         return (repro_count, None);
     }
-    let failing = (0..VALIDATION_SEEDS.end)
-        .filter(|seed| goal.failure.is_in(&execute_extended(&scenario, *seed)));
+    let failing =
+        (0..VALIDATION_SEEDS.end).filter(|seed| goal.failure.is_in(&execute(&scenario, *seed)));
     let is_held =
         |seed: &u64| !goal.has_defect() || goal.holds_without_bug(draft, RunVariant::Seed(*seed));
     let seed =

@@ -11,7 +11,7 @@ use super::failure::Failure;
 use crate::analysis::execute;
 use crate::check::rule;
 use crate::run::{Finding, Phase, Recording, Run, Verdict};
-use crate::scenario::{ExtendedScenario, InvariantName};
+use crate::scenario::{InvariantName, Scenario};
 use crate::world::Seed;
 
 const TYPICAL_PROCESSES: u64 = 9;
@@ -92,16 +92,16 @@ impl<'a> Goal<'a> {
     }
 
     /// Parses a draft. Returns `None` if it is not a valid scenario.
-    pub fn scenario(&self, draft: &Draft, overrides: &[String]) -> Option<ExtendedScenario> {
+    pub fn scenario(&self, draft: &Draft, overrides: &[String]) -> Option<Arc<Scenario>> {
         let text = self.text(draft, 0, "");
-        ExtendedScenario::parse(&self.recording.file, &text, overrides).ok()
+        Scenario::parse(&self.recording.file, &text, overrides).map(Arc::new).ok()
     }
 
-    pub fn begin(&self, scenario: &ExtendedScenario, trial: RunVariant) -> Run {
+    pub fn begin(&self, scenario: &Arc<Scenario>, trial: RunVariant) -> Run {
         if let RunVariant::Seed(seed) = trial {
-            return Run::extended(scenario, seed, true);
+            return Run::new(scenario, seed, true);
         }
-        let mut run = Run::extended(scenario, self.recording.seed, true);
+        let mut run = Run::new(scenario, self.recording.seed, true);
         if let Some(delays) = self.recording.delays {
             run.world.set_timed_delays(Seed(delays));
         }

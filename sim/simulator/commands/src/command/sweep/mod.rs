@@ -63,13 +63,13 @@ fn run_all(jobs: &[Job], args: &SweepArgs) -> (Vec<Report>, Vec<Outcome>) {
     let attempt = |index: usize| {
         let Job { scenario, seed, position } = &jobs[index];
         let SeedResult { scenario, report, is_fallback } = run_seed(scenario, *seed, |scenario| {
-            let run = Run::extended(scenario, *seed, true);
+            let run = Run::new(scenario, *seed, true);
             // Only the JSON output has the digest.
             let run = if args.json { run } else { run.quick() };
             execute::finish_while(run, |_| !is_interrupted())
         })?;
         let mut json = report.json();
-        json["aimed"] = (scenario.extensions().aim == Some(true)).into();
+        json["aimed"] = (scenario.aim == Some(true)).into();
         json["undecided_when_aimed"] = is_fallback.into();
         json["sweep"] = serde_json::json!(position);
         let outcome = Outcome::deserialize(&json).expect("the JSON report has these keys");

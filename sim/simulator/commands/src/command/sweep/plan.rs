@@ -1,19 +1,20 @@
 //! Lists the runs of a sweep in order.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::command::cli::{Shard, SweepArgs};
 use crate::command::error::{CommandError, OptionError};
 use crate::command::execute;
+use crate::scenario::Scenario;
 use crate::scenario::starter::read_scenario;
-use crate::scenario::{ExtendedScenario, Scenario};
 use crate::world::Digest;
 
 /// One run of a sweep.
 pub struct Job {
-    pub scenario: ExtendedScenario,
+    pub scenario: Arc<Scenario>,
     pub seed: u64,
     pub position: SweepPosition,
 }

@@ -13,7 +13,7 @@ pub fn command(args: &TraceArgs) -> Result<u8, CommandError> {
     if args.from > args.to {
         return Err(OptionError::EmptyTrace { from: args.from, to: args.to }.into());
     }
-    let mut run = Run::extended(&scenario, seed, true);
+    let mut run = Run::new(&scenario, seed, true);
     if let Some(unknown) = args.only.iter().find(|name| run.world.find(name).is_none()) {
         let known: Vec<String> =
             run.cluster.everybody().map(|process| run.cluster.who(process).to_string()).collect();

@@ -1,5 +1,7 @@
 //! Tests that each kind of failure gets its cause, and that the first fix prevents it.
 
+use std::sync::Arc;
+
 use super::{run, run_with};
 use crate::print;
 use crate::run::Verdict;
@@ -15,7 +17,7 @@ fn assert_fixed(lines: &str, claim: &str, cause: &str, detail: &str, fix: &str) 
     assert_eq!(report.fixes()[0].set.join(" "), fix);
     for other in &report.fixes()[1..] {
         let text = format!("# A.\n{lines}");
-        let scenario = super::ExtendedScenario::parse("s.toml", &text, &other.set);
+        let scenario = super::Scenario::parse("s.toml", &text, &other.set).map(Arc::new);
         assert!(scenario.is_ok(), "{other:?}: {scenario:?}");
     }
     let fixed = run_with(lines, &report.fixes()[0].set);

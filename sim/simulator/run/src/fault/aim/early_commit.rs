@@ -20,7 +20,7 @@ impl Context<'_> {
     /// meet one by chance.
     pub(super) fn needs_early_commit(&self, source: usize) -> bool {
         let settings = &self.survivors.faults.sources[source].settings;
-        self.extensions.aim_early_commits == Some(true)
+        self.survivors.view.scenario.aim_early_commits == Some(true)
             && self.survivors.view.scenario.has_rare_early_commits()
             && matches!(settings.kind, FaultKind::Crash | FaultKind::Power)
             && matches!(settings.target, Target::Consumer | Target::Client | Target::Anyone)

@@ -22,8 +22,8 @@ mod target;
 
 use seedlog::rng::Rng;
 use seedlog::time::{Duration, Instant};
+use seedlog_cluster::scenario::Scenario;
 use seedlog_cluster::scenario::script::Action;
-use seedlog_cluster::scenario::{Extensions, Scenario};
 use seedlog_world::{ProcessId, Seed};
 
 pub(crate) use self::delays::longest_delay;
@@ -86,7 +86,6 @@ pub(crate) struct ReadyFault {
 /// The state of the run, and the actions that it must execute.
 pub(crate) struct Context<'a> {
     pub survivors: Survivors<'a>,
-    pub extensions: &'a Extensions,
     pub risks: &'a RiskMonitor,
     /// Returns whether the hold with this name has messages.
     pub is_holding: &'a dyn Fn(&str) -> bool,

@@ -1,1 +1,0 @@
-//! Seats are sold to whoever asks first: by whom, the tests say.
