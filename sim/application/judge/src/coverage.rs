@@ -144,12 +144,17 @@ impl Entry {
         // Some drivers combine writes only by chance, even in a backlog.
         let awaits_bulk_write = self.case.faults[0].action == Action::Backlog
             && self.case.main_fault().action == Action::PartialFailure;
+        let awaits_lookup = self.case.faults.iter().any(Fault::awaits_lookup);
+        let lacks_occasional_request = is_absent && (awaits_bulk_write || awaits_lookup);
         // Not every client validates its position.
-        *miss == Miss::NoRequest(Api::OffsetForLeaderEpoch.into())
-            || (is_absent
-                && (awaits_bulk_write || self.case.faults.iter().any(Fault::awaits_lookup)))
+        let lacks_validation = *miss == Miss::NoRequest(Api::OffsetForLeaderEpoch.into());
+        // What an application sends while it recovers depends on where the first fault hit it.
+        let has_other_recovery =
+            self.is_at_recovery && (is_absent || *miss == Miss::ErrorNotReceived);
+        lacks_occasional_request
+            || lacks_validation
+            || has_other_recovery
             || *miss == Miss::NoEarlyCommit
-            || (self.is_at_recovery && (is_absent || *miss == Miss::ErrorNotReceived))
     }
 
     /// Returns whether it can follow other rounds in a trial. An essential one is retried alone.
@@ -451,9 +456,12 @@ impl Coverage {
         // A short case comes first even if it needs a new trial.
         let has_short =
             pending().any(|(_, entry)| entry.case.is_essential && !entry.case.is_long());
+        let wants_only_essential = has_essential || self.extent == Extent::Essential;
         let candidates = pending().filter(|(_, entry)| {
-            (entry.case.is_essential || !(has_essential || self.extent == Extent::Essential))
-                && !(has_short && entry.case.is_long())
+            let is_postponed_as_optional = wants_only_essential && !entry.case.is_essential;
+            let is_postponed_as_long = has_short && entry.case.is_long();
+            !is_postponed_as_optional
+                && !is_postponed_as_long
                 && state.is_none_or(|state| entry.fits(state))
         });
         // A new trial is the only chance for the cases that need one, and no chain has a backlog

@@ -71,17 +71,17 @@ pub fn works_in_batches(baseline: &Baseline) -> bool {
 /// application must need no later input without faults, and a long wait must be cheap.
 pub fn keeps_input_idle(baseline: &Baseline, fault: &Fault) -> bool {
     let history = &baseline.history;
-    fault.last
-        && fault.after_inputs == 1
-        && fault.action == Action::Kill
-        && fault.request == Api::Fetch
-        && history.clock.is_simulated()
-        && !history.has_outside_server
-        && history.inputs()[0].submission.is_none()
-        && baseline.can_repeat
-        && !baseline.buffers
-        && !history.steps.exist()
-        && baseline.commits(&fault.process)
+    let is_kill_at_first_fetch =
+        fault.action == Action::Kill && fault.request == Api::Fetch && fault.after_inputs == 1;
+    if !(fault.last && is_kill_at_first_fetch) {
+        return false;
+    }
+    // An outside server keeps the real time, so the clock cannot skip the wait.
+    let is_waiting_cheap = history.clock.is_simulated() && !history.has_outside_server;
+    let has_only_records = history.inputs()[0].submission.is_none() && !history.steps.exist();
+    // An application that buffers its outputs would rightly wait for more inputs.
+    let needs_no_later_input = baseline.can_repeat && !baseline.buffers;
+    is_waiting_cheap && has_only_records && needs_no_later_input && baseline.commits(&fault.process)
 }
 
 /// What a backlog may cost.

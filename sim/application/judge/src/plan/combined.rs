@@ -43,13 +43,10 @@ impl Planner<'_> {
     /// Returns the optional forms of an essential case under load.
     pub(super) fn under_load(&self, case: &Case) -> Vec<Case> {
         let first = &case.faults[0];
-        if !case.is_essential
-            || case.position != Position::Middle
-            || case.class() == Class::Deploys
-            || first.action.is_workload()
-            || first.awaits_lookup()
-            || first.partition.is_some()
-        {
+        let is_typical = case.is_essential && case.position == Position::Middle;
+        let changes_workload = case.class() == Class::Deploys || first.action.is_workload();
+        let has_narrow_trigger = first.awaits_lookup() || first.partition.is_some();
+        if !is_typical || changes_workload || has_narrow_trigger {
             return Vec::new();
         }
         let forms =

@@ -53,9 +53,13 @@ fn corresponding_calls(baseline: &Baseline, fault: &Fault) -> Vec<CallPoint> {
         );
     let mut groups = groups(baseline.history.calls_since_first_input());
     groups.retain(|group| {
-        group.process == fault.process
-            && group.point.dependency == point.dependency
-            && (!group.calls[0].is_read() || (has_same_object(group) && !needs_write))
+        let has_same_route =
+            group.process == fault.process && group.point.dependency == point.dependency;
+        // A read can replace the call only on the same object, and only for a fault that a read
+        // can have.
+        let can_take_fault = !group.calls[0].is_read() || (has_same_object(group) && !needs_write);
+        has_same_route
+            && can_take_fault
             && !group.is_bookkeeping(baseline)
             && group.is_recurring(baseline)
     });

@@ -55,11 +55,10 @@ impl Scope {
     /// Returns the actions that a test can use. A case may have some of other classes than its own.
     pub(super) fn actions(&self, baseline: &Baseline) -> Vec<Action> {
         let possible = Action::VARIANTS.iter().filter(|action| {
-            let is_ruled_out = (action.needs_second_instance() && self.has_one_instance(baseline))
-                || (action.moves_leaders() && !self.is_replicated)
-                || self.impossible.contains(action)
-                || self.skipped.iter().any(|skipped| action.is_skipped_by(*skipped));
-            !is_ruled_out
+            let lacks_instance = action.needs_second_instance() && self.has_one_instance(baseline);
+            let lacks_replica = action.moves_leaders() && !self.is_replicated;
+            let is_skipped = self.skipped.iter().any(|skipped| action.is_skipped_by(*skipped));
+            !(lacks_instance || lacks_replica || is_skipped || self.impossible.contains(action))
         });
         possible.copied().collect()
     }

@@ -27,9 +27,11 @@ fn has_only_offsets(name: &str, table: &Table) -> bool {
     let values =
         row.fields.keys().filter(|path| !table.key.contains(*path)).map(|path| field_name(path));
     let is_named = is_offset_table(name);
-    (has_offset && has_partition && others == 0)
-        || (is_named && (has_offset || has_partition) && others <= 1)
-        || (is_named && row.inputs.is_empty() && values.eq(["value"]))
+    // The more the table's name says, the less its columns must show.
+    let has_only_position = has_offset && has_partition && others == 0;
+    let has_mostly_position = (has_offset || has_partition) && others <= 1;
+    let is_key_value_store = row.inputs.is_empty() && values.eq(["value"]);
+    has_only_position || (is_named && (has_mostly_position || is_key_value_store))
 }
 
 fn rows_without_input(table: Option<&Table>) -> Vec<&Row> {
@@ -91,11 +93,11 @@ impl Survey<'_> {
         let is_emptied = history.tables().keys().any(|table| {
             operation.is_on_table(table) && !baseline.model.tables.contains_key(table)
         });
-        baseline.scope.intent.doubts_normal_runs
-            && has_removed_rows
-            && calls.iter().all(|call| call.inputs.is_empty())
-            && self.method_for_totals(&operation.object) != Some(Method::Check)
-            && !(adds_other_rows || may_be_seen || is_emptied)
+        let deletes_without_input =
+            has_removed_rows && calls.iter().all(|call| call.inputs.is_empty());
+        let is_checked = self.method_for_totals(&operation.object) == Some(Method::Check);
+        let is_explained = adds_other_rows || may_be_seen || is_emptied || is_checked;
+        baseline.scope.intent.doubts_normal_runs && deletes_without_input && !is_explained
     }
 
     /// Returns the statements that changed a table after their instance had started.

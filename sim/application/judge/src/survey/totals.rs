@@ -215,13 +215,18 @@ impl Survey<'_> {
     fn is_lookup_table(&self, name: &Name) -> bool {
         let normal = &self.baseline.history;
         let mut children = normal.database.referring_tables.get(&**name).into_iter().flatten();
-        children.any(|child| self.baseline.judged.contains(&Destination::Table((**child).into())))
-            && normal.tables_after_first_pass().get(name) == normal.tables().get(name)
-            && self
-                .changes(name)
-                .all(|call| call.operation.access == Access::Insert && call.overwrites)
-            && (row_count(self.history, name) <= row_count(normal, name)
-                || !self.scope.claims(Kind::Duplicated))
+        let has_judged_child = children
+            .any(|child| self.baseline.judged.contains(&Destination::Table((**child).into())));
+        // The second pass repeats the inputs, so it finds every row that it needs.
+        let is_filled_once =
+            normal.tables_after_first_pass().get(name) == normal.tables().get(name);
+        let is_upsert = |call: &Call| call.operation.access == Access::Insert && call.overwrites;
+        let may_have_duplicates = self.scope.claims(Kind::Duplicated)
+            && row_count(self.history, name) > row_count(normal, name);
+        has_judged_child
+            && is_filled_once
+            && !may_have_duplicates
+            && self.changes(name).all(is_upsert)
     }
 
     /// Returns whether the first input that needs a row inserts it, as with a customer's row.

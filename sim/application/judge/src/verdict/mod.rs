@@ -209,10 +209,12 @@ impl Judgment {
             return vec![Violation::Check];
         }
         let is_violated = |kind: &Kind| {
-            kind.bound(claims).is_some_and(|bound| self.count(*kind) > bound)
-                || (self.harm.contains(kind) && self.count(*kind) > 0)
-                || (*kind == Kind::Duplicated
-                    && (self.has_aborted_output || !self.forbidden.is_empty()))
+            let count = self.count(*kind);
+            let exceeds_claim = kind.bound(claims).is_some_and(|bound| count > bound);
+            let is_harm = self.harm.contains(kind) && count > 0;
+            // No bound on duplicates allows an output that must not exist at all.
+            let has_forbidden_output = self.has_aborted_output || !self.forbidden.is_empty();
+            exceeds_claim || is_harm || (*kind == Kind::Duplicated && has_forbidden_output)
         };
         Kind::ALL.into_iter().filter(is_violated).map(Violation::Claim).collect()
     }
@@ -335,18 +337,21 @@ pub fn excess(baseline: &Baseline, history: &History, input: usize) -> Vec<Desti
     let actual = InputIn { history, input };
     let mut excess = Vec::new();
     for (destination, found) in outputs_of(&history.inputs()[input]) {
-        if let Some(expected) = expectation.outputs.get(&destination)
-            && (found.count > expected.count
-                || history.is_aborted(input)
-                || (found.count - found.distinct > expected.count - expected.distinct
-                    && found.distinct < expected.distinct)
-                || expectation.normal_in(&destination).is_some_and(|normal| {
-                    baseline.content.has_substitute(&destination, normal, actual)
-                        || baseline
-                            .content
-                            .compare_occurrences(&destination, normal, actual)
-                            .is_gt()
-                }))
+        let Some(expected) = expectation.outputs.get(&destination) else { continue };
+        let has_more_outputs = found.count > expected.count;
+        // The number of outputs is right if a copy stands in the place of a missing output.
+        let has_more_copies = found.count - found.distinct > expected.count - expected.distinct;
+        let has_copy_for_missing = has_more_copies && found.distinct < expected.distinct;
+        let repeats_content = |normal| {
+            let content = &baseline.content;
+            content.has_substitute(&destination, normal, actual)
+                || content.compare_occurrences(&destination, normal, actual).is_gt()
+        };
+        // An aborted input must have no output, so each one is too many.
+        if history.is_aborted(input)
+            || has_more_outputs
+            || has_copy_for_missing
+            || expectation.normal_in(&destination).is_some_and(repeats_content)
         {
             excess.push(destination);
         }
@@ -364,11 +369,14 @@ pub fn is_sampled(baseline: &Baseline, history: &History, destination: &Destinat
             && missing(baseline, history, input).is_empty()
             && Expectation::of(baseline, history, input).normal.is_some()
     };
+    let is_declared = baseline.scope.named.contains(destination)
+        || baseline.scope.group_of(destination).is_some();
+    // These topics are expected to get other inputs after a fault.
+    let depends_on_faults =
+        baseline.model.competition.has(destination) || is_for_dead_letters(topic);
     baseline.judged.contains(destination)
-        && !baseline.scope.named.contains(destination)
-        && baseline.scope.group_of(destination).is_none()
-        && !baseline.model.competition.has(destination)
-        && !is_for_dead_letters(topic)
+        && !is_declared
+        && !depends_on_faults
         && history.inputs().iter().enumerate().any(is_additional)
 }
 
@@ -576,12 +584,11 @@ impl<'a> Judge<'a> {
     fn is_passed(&self, input: usize) -> bool {
         let history = self.history;
         let trace = &history.inputs()[input];
-        history.is_passed(input)
-            && !slot::waits_in_slot(self.baseline, history, input)
-            && (trace.is_accepted()
-                || trace.failure().is_some()
-                || history.has_reader(input)
-                || self.waits.has_later_output(input))
+        if !history.is_passed(input) || slot::waits_in_slot(self.baseline, history, input) {
+            return false;
+        }
+        let is_answered = trace.is_accepted() || trace.failure().is_some();
+        is_answered || history.has_reader(input) || self.waits.has_later_output(input)
     }
 
     /// Returns why an input cannot be judged, whatever the application does with it.

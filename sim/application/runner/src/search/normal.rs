@@ -152,13 +152,15 @@ impl Search<'_> {
         let has_settled = runs.iter().any(|run| run.end == End::Settled);
         // The search that has recorded a trial has compared the clocks.
         let is_compared = self.is_replay && test.options.trial.is_some() && has_settled;
-        let needs_real_run = clock.is_simulated()
-            && test.options.clock.is_none()
-            && !test.options.exact
-            && !is_compared
-            && test.step_layout().wait <= test.idle
-            && !runs.iter().any(is_decided)
-            && !(has_settled && matches!(&runs[..], [one, other] if self.differ(one, other)));
+        let may_change_clock = test.options.clock.is_none() && !test.options.exact;
+        // The real clock cannot skip a step's long wait.
+        let fits_real_time = test.step_layout().wait <= test.idle;
+        let can_compare = clock.is_simulated() && may_change_clock && fits_real_time;
+        // A run with the real clock says nothing about the clock if the simulated runs disagree.
+        let runs_disagree =
+            || has_settled && matches!(&runs[..], [one, other] if self.differ(one, other));
+        let needs_real_run =
+            can_compare && !is_compared && !runs.iter().any(is_decided) && !runs_disagree();
         let real = if needs_real_run { self.run_plain(ClockKind::Real)? } else { None };
         self.compare_with_plain_start(&runs, real.as_ref())?;
         if let Some(real) = real

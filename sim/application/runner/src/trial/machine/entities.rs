@@ -321,13 +321,17 @@ impl<'a> App<'a> {
             let mut topics = normal.subscriptions.iter().filter(|topic| !self.test.is_input(topic));
             !baseline.buffers && !topics.any(|topic| normal.has_tokens(topic))
         });
-        is_one_stage
-            && matches!(next.action, StepAction::Record)
-            && inputs.len() == 1
-            && next.copies == 1
-            && traces[inputs.start].key.is_some()
-            && traces[inputs.start].key == traces[inputs.end].key
-            && traces[inputs.start].partition == traces[inputs.end].partition
+        let are_single_records =
+            matches!(next.action, StepAction::Record) && inputs.len() == 1 && next.copies == 1;
+        if !(is_one_stage && are_single_records) {
+            return false;
+        }
+        // A consumer may handle the records of a partition in parallel, but not those of one key.
+        let current = &traces[inputs.start];
+        let following = &traces[inputs.end];
+        current.key.is_some()
+            && current.key == following.key
+            && current.partition == following.partition
     }
 
     /// Returns whether the next record can be handled at the same time as that of the current step.

@@ -275,9 +275,13 @@ fn is_working(App { test, history, .. }: &App<'_>) -> bool {
     if !history.checks.is_empty() {
         return history.check_failure().is_none();
     }
-    let has_written = history.inputs().iter().any(|trace| has_output(test, trace))
-        || (history.is_fixed && !history.updates().is_empty())
-        || (test.queries_table("records") && !history.batches.is_empty())
+    let has_outputs = history.inputs().iter().any(|trace| has_output(test, trace));
+    // With fixed inputs or a query on all records, a write counts even without a token.
+    let has_updates = history.is_fixed && !history.updates().is_empty();
+    let has_queried_records = test.queries_table("records") && !history.batches.is_empty();
+    let has_written = has_outputs
+        || has_updates
+        || has_queried_records
         || history.calls_since_first_input().any(Call::has_effect);
     has_written && !awaits_topics(test, history)
 }

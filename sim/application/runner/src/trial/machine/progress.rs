@@ -385,10 +385,11 @@ impl App<'_> {
 
     /// Returns whether the application has all records so far, and its writes are decided.
     pub fn is_caught_up(&self, needs_commit: bool) -> bool {
-        !self.status.is_sending
-            && self.history.steps.open.is_empty()
-            && self.history.unreadable.is_empty()
-            && !self.status.has_calls_in_flight
+        let has_sent_all = !self.status.is_sending && self.history.steps.open.is_empty();
+        let has_open_writes =
+            !self.history.unreadable.is_empty() || self.status.has_calls_in_flight;
+        has_sent_all
+            && !has_open_writes
             && !self.awaits_expiry()
             && self.have_all_started()
             && self.unread(needs_commit).is_none()

@@ -310,13 +310,12 @@ impl<'a> Rounds<'a> {
 
     /// Returns whether inputs have failed after the faults had ended, and later ones can be tried.
     fn is_still_failing(&self, app: &App<'_>, judgment: &Judgment) -> bool {
-        let mut faults = self.faults.fired();
-        self.round.first_late_input.is_none()
-            && app.is_simulated()
-            && self.baseline.can_repeat
-            && app.history.inputs().len() + self.baseline.count() < app.inputs.capacity()
-            && faults.any(|fault| fault.action.class() != Class::Load)
-            && self.has_last_failed(app, judgment)
+        let has_tried_later_inputs = self.round.first_late_input.is_some();
+        let has_room = app.history.inputs().len() + self.baseline.count() < app.inputs.capacity();
+        let can_send_more = app.is_simulated() && self.baseline.can_repeat && has_room;
+        // Load alone has no end after which the application must work again.
+        let had_fault = self.faults.fired().any(|fault| fault.action.class() != Class::Load);
+        !has_tried_later_inputs && can_send_more && had_fault && self.has_last_failed(app, judgment)
     }
 
     /// Returns whether another round would mean what it means in a trial of its own.
@@ -325,10 +324,13 @@ impl<'a> Rounds<'a> {
         let is_rejecting = inputs.last().is_some_and(|last| last.failure().is_some())
             && !app.history.steps.have_copies()
             && self.baseline.has_output(inputs.len() - 1);
-        let affects_next = highest_bound(&app.test.claims) > 0
+        // The next round would start with a part of the bound already used.
+        let has_bound = highest_bound(&app.test.claims) > 0;
+        let has_long_history = (app.is_loaded() && inputs.len() > MAX_REUSED_INPUTS)
+            || (!app.test.queries.is_empty() && inputs.len() > MAX_QUERIED_INPUTS);
+        let affects_next = has_bound
+            || has_long_history
             || app.records.affects_later_rounds
-            || (app.is_loaded() && inputs.len() > MAX_REUSED_INPUTS)
-            || (!app.test.queries.is_empty() && inputs.len() > MAX_QUERIED_INPUTS)
             || !self.has_usual_instances(app);
         self.baseline.can_repeat
             && !is_rejecting

@@ -137,10 +137,15 @@ impl<'a> Watchdog<'a> {
         let needs_long_wait = (app.is_simulated() || self.had_long_fault)
             && self.unfinished.has_work(&app.history)
             && Kind::Lost.bound(&app.test.claims) == Some(0);
-        self.hang.is_some()
-            || (!app.may_be_working()
-                && (self.unfinished.stuck.is_empty() || !claims_progress(app))
-                && (!needs_long_wait || app.poll_stalled_for(long_wait(app))))
+        if self.hang.is_some() {
+            return true;
+        }
+        // A restart could free a stuck partition, and the claim on progress would then hold.
+        let would_hide_stall = !self.unfinished.stuck.is_empty() && claims_progress(app);
+        if app.may_be_working() || would_hide_stall {
+            return false;
+        }
+        !needs_long_wait || app.poll_stalled_for(long_wait(app))
     }
 
     /// Removes the doubt about a hang if the final judgment explains it.
