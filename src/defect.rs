@@ -10,6 +10,7 @@ use strum::{IntoStaticStr, VariantArray};
 /// A protocol bug that can be switched on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "kebab-case", const_into_str)]
+#[doc(hidden)]
 pub enum Defect {
     /// In a new leader epoch, a follower truncates to its own high watermark. Correct: truncate to
     /// the epoch and end offset that the leader returns. (KIP-101; spec
@@ -297,21 +298,25 @@ impl Defects {
     /// Returns whether `defect` is enabled. Always `false` without the feature `defects`.
     #[must_use]
     #[inline]
+    #[doc(hidden)]
     pub const fn has(self, defect: Defect) -> bool {
         cfg!(feature = "defects") && self.0 & defect.bit() != 0
     }
 
     #[must_use]
+    #[doc(hidden)]
     pub const fn with(self, defect: Defect) -> Self {
         Defects(self.0 | defect.bit())
     }
 
     #[must_use]
+    #[doc(hidden)]
     pub const fn is_empty(self) -> bool {
         self.0 == 0
     }
 
     /// Returns the enabled defects, in declaration order.
+    #[doc(hidden)]
     pub fn iter(self) -> impl Iterator<Item = Defect> {
         Defect::ALL.iter().copied().filter(move |defect| self.0 & defect.bit() != 0)
     }

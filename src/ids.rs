@@ -25,47 +25,58 @@ macro_rules! id {
 id!(
     /// The id of a broker or a controller. Both share one id space (KIP-500). A negative id means
     /// an unknown node or a bootstrap server.
+    #[doc(hidden)]
     NodeId(i32)
 );
 id!(
     /// The incarnation of a registered broker: the metadata offset of its registration (KIP-631).
+    #[doc(hidden)]
     BrokerEpoch(i64)
 );
 id!(
     /// A partition's leader epoch, which increases with each leader change (KIP-101).
+    #[doc(hidden)]
     LeaderEpoch(i32)
 );
 id!(
     /// The version of a partition's metadata, which increases with each change of leader, ISR or
     /// replicas (KIP-497).
+    #[doc(hidden)]
     PartitionEpoch(i32)
 );
 id!(
     /// The epoch of a metadata quorum: Raft's term (KIP-595).
+    #[doc(hidden)]
     QuorumEpoch(i32)
 );
 id!(
     /// The id of an idempotent or transactional producer (KIP-98), or -1 for none.
+    #[doc(hidden)]
     ProducerId(i64)
 );
 id!(
     /// The epoch of a producer id, or -1 for none.
+    #[doc(hidden)]
     ProducerEpoch(i16)
 );
 id!(
     /// A process-local connection id. See [`ConnId::outbound`] and [`ConnId::inbound`].
+    #[doc(hidden)]
     ConnId(u64)
 );
 id!(
     /// Matches a response to its request on a connection.
+    #[doc(hidden)]
     CorrelationId(u32)
 );
 id!(
     /// A process-local log id that is stable across restarts.
+    #[doc(hidden)]
     LogId(u32)
 );
 id!(
     /// The id of one application call to a client process.
+    #[doc(hidden)]
     CallId(u64)
 );
 id!(
@@ -168,6 +179,7 @@ impl Sub<Offset> for Offset {
 /// An offset with its leader epoch. Truncation reuses offsets, so an offset alone does not identify
 /// a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[doc(hidden)]
 pub struct LogPoint {
     pub epoch: LeaderEpoch,
     pub offset: Offset,
@@ -175,6 +187,7 @@ pub struct LogPoint {
 
 /// A 128-bit identifier: Kafka's `Uuid`. Stored as four words so that it aligns to 4 bytes.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+#[doc(hidden)]
 pub struct Uuid(pub [u32; 4]);
 
 /// Orders by the words, compared as one integer to avoid branches. Every request looks up
@@ -252,6 +265,7 @@ impl fmt::Debug for Uuid {
 }
 
 /// A topic id. A topic that is deleted and recreated gets a new id (KIP-516).
+#[doc(hidden)]
 pub type TopicId = Uuid;
 
 /// A topic's name.
@@ -259,6 +273,7 @@ pub type TopicName = Arc<str>;
 
 /// Returns the reason that `name` is not a valid topic name, or `None` if it is valid.
 #[must_use]
+#[doc(hidden)]
 pub fn topic_name_fault(name: &str) -> Option<&'static str> {
     const MAX_BYTES: usize = 249;
     let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
@@ -271,6 +286,7 @@ pub fn topic_name_fault(name: &str) -> Option<&'static str> {
 
 /// A topic id and a partition index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[doc(hidden)]
 pub struct PartitionId {
     pub topic: TopicId,
     pub partition: i32,
@@ -284,6 +300,7 @@ impl fmt::Display for PartitionId {
 
 /// A topic in a request. Newer API versions use the id, and older versions use the name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[doc(hidden)]
 pub enum TopicRef {
     Name(TopicName),
     Id(TopicId),
@@ -291,6 +308,7 @@ pub enum TopicRef {
 
 /// The host and port on which a process listens.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[doc(hidden)]
 pub struct Endpoint {
     pub host: Arc<str>,
     pub port: u16,
@@ -298,6 +316,7 @@ pub struct Endpoint {
 
 /// The names and advertised endpoints of a broker's listeners, except the inter-broker listener.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Listeners(pub Arc<[(Arc<str>, Endpoint)]>);
 
 /// An empty list adds nothing to the hash, which keeps run digests stable.

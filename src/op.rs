@@ -12,6 +12,7 @@ use crate::time::{Duration, Timestamp};
 
 /// A call to a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[doc(hidden)]
 pub enum Op {
     /// Producer: sends one record. Returns [`Outcome::Sent`], [`Outcome::Failed`] or
     /// [`Outcome::Unknown`].
@@ -107,6 +108,7 @@ pub enum SeekTo {
 
 /// A consumer's position in a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[doc(hidden)]
 pub struct Position {
     pub topic: TopicName,
     pub partition: i32,
@@ -120,6 +122,7 @@ pub struct Position {
 /// Identifies a consumer's group membership. Offset commits that carry it are rejected once the
 /// membership has ended (KIP-447).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[doc(hidden)]
 pub struct GroupMetadata {
     pub group: Arc<str>,
     /// The member id. Empty if the consumer is not a member.
@@ -131,6 +134,7 @@ pub struct GroupMetadata {
 
 /// A change of one member's assignment.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[doc(hidden)]
 pub enum Rebalance {
     /// These partitions are being revoked. The member owns them until its next poll, so it can
     /// still commit their offsets.
@@ -143,6 +147,7 @@ pub enum Rebalance {
 
 /// The result of a call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[doc(hidden)]
 pub enum Outcome {
     /// The call succeeded.
     Done,

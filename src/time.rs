@@ -1,4 +1,4 @@
-//! The monotonic clock, the wall clock and keyed timers.
+//! The monotonic clock and the wall clock.
 //!
 //! Deadlines use [`Instant`], which never decreases while a process runs. Record timestamps,
 //! retention and transaction timeouts use [`Timestamp`], which may jump in either direction.
@@ -50,12 +50,14 @@ impl Instant {
 /// Converts a duration to nanoseconds, capped at `u64::MAX` (585 years).
 #[must_use]
 #[inline]
+#[doc(hidden)]
 pub fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
 /// Converts a duration to whole milliseconds, the unit of Kafka's settings and timestamps.
 #[must_use]
+#[doc(hidden)]
 pub fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
@@ -110,6 +112,7 @@ pub struct Now {
 ///
 /// There are only tens of keys, so a sorted vector is faster than a tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Timers<K> {
     by_time: Vec<(Instant, K)>,
 }
@@ -161,6 +164,7 @@ impl<K: Ord + Clone> Timers<K> {
 
 /// Returns the earliest of several optional deadlines.
 #[must_use]
+#[doc(hidden)]
 pub fn earliest(deadlines: impl IntoIterator<Item = Option<Instant>>) -> Option<Instant> {
     // This runs after every step. It is faster than `flatten().min()` because it avoids branches,
     // which predict badly here.

@@ -1,7 +1,9 @@
-//! Requests and responses: the newest version of each API, as plain structs.
-//!
-//! Only the runtime's codec handles wire versions. Messages are passed in an `Arc`, so that
-//! duplicated or delayed messages and forked simulations share them.
+//! Requests and responses. A processor sends those of the external [`store`].
+
+// The other modules have the newest version of each Kafka API, as plain structs.
+//
+// Only the runtime's codec handles wire versions. Messages are passed in an `Arc`, so that
+// duplicated or delayed messages and forked simulations share them.
 
 /// Implements `Hash` for a message whose `optional` fields count only if they are set, and whose
 /// `ignored` fields never count. The simulator's digests therefore do not depend on features that a
@@ -19,23 +21,40 @@ macro_rules! sparse_hash {
     };
 }
 
+#[doc(hidden)]
 pub mod access;
+#[doc(hidden)]
 pub mod admin;
+#[doc(hidden)]
 pub mod cluster;
+#[doc(hidden)]
 pub mod commit;
+#[doc(hidden)]
 pub mod consumer_group;
+#[doc(hidden)]
 pub mod coordinator;
+#[doc(hidden)]
 pub mod error_response;
+#[doc(hidden)]
 pub mod fetch;
+#[doc(hidden)]
 pub mod group;
+#[doc(hidden)]
 pub mod metadata;
+#[doc(hidden)]
 pub mod offsets;
+#[doc(hidden)]
 pub mod overview;
+#[doc(hidden)]
 pub mod partition;
+#[doc(hidden)]
 pub mod produce;
+#[doc(hidden)]
 pub mod quota;
+#[doc(hidden)]
 pub mod raft;
 pub mod store;
+#[doc(hidden)]
 pub mod transaction;
 
 use alloc::vec::Vec;
@@ -56,12 +75,14 @@ macro_rules! apis {
     ($($(#[$doc:meta])* $api:ident($request:path, $response:path),)*) => {
         /// A request of any API.
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+        #[doc(hidden)]
         pub enum Request {
             $($(#[$doc])* $api($request),)*
         }
 
         /// The response to the [`Request`] variant of the same name.
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+        #[doc(hidden)]
         pub enum Response {
             $($(#[$doc])* $api($response),)*
         }
@@ -69,6 +90,7 @@ macro_rules! apis {
         /// The APIs that seedlog supports.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[derive(serde::Deserialize, serde::Serialize)]
+        #[doc(hidden)]
         pub enum Api {
             $($(#[$doc])* $api,)*
         }
@@ -274,6 +296,7 @@ pub(crate) use quorum;
 
 /// The record batches in a message: either their bytes or a reference to a log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[doc(hidden)]
 pub enum Records {
     /// Whole batches in order, one or more per chunk. A batch never spans chunks. Bytes received
     /// from the network are not yet validated.
@@ -318,6 +341,7 @@ impl Default for Records {
 
 /// Whole batches of one log: those with `from <= base offset < to`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[doc(hidden)]
 pub struct LogRange {
     pub log: LogId,
     /// The base offset of the first batch.

@@ -1,30 +1,28 @@
 //! Applications that consume, process and produce records with at-most-once, at-least-once or
 //! exactly-once delivery.
 //!
-//! An [`App`] is a state machine that runs a user's [`Processor`]. It embeds a consumer and a
-//! producer and calls them with [`Op`]s, like any other application.
-//!
-//! Public modules:
+//! A [`Processor`] handles each record, and acts through its [`Context`].
 //!
 //! - [`format`](mod@format): serialization. A processor has a [`Format`](format::Format) for each
 //!   type that it reads ([`Context::read`]) or emits. JSON is built in. Other formats implement
 //!   [`Codec`](format::Codec).
-//! - [`store`]: an external store.
-//! - [`journal`]: a log of the calls to the embedded clients, for checkers.
 //! - [`test_driver`]: runs a processor without a cluster, for unit tests.
-//! - [`copy`], [`ledger`], [`tickets`], [`retry`]: built-in processors.
-//!
-//! Internal modules:
-//!
-//! - `engine` decides the next action.
-//! - `membership` polls and handles rebalances.
-//! - `partition_state` holds the records and progress of one assigned partition.
-//! - `task` processes individual records.
-//! - `commit` and `transaction` commit offsets and rewind to the committed offsets.
-//! - `claim` acquires the fencing token for writes to the external store.
-//! - `restore` restores state from the changelog.
-//! - `changelog_writes` finds the changelog leader epochs that contain a transaction's writes.
-//! - `clients` holds the embedded clients, and `store_client` the connection to the store.
+//! - [`copy`], [`ledger`], [`tickets`], [`retry`]: example processors.
+
+// An `App` is a state machine that runs a user's `Processor`. It embeds a consumer and a
+// producer and calls them with `Op`s, like any other application.
+//
+// - `store`: an external store.
+// - `journal`: a log of the calls to the embedded clients, for checkers.
+// - `engine` decides the next action.
+// - `membership` polls and handles rebalances.
+// - `partition_state` holds the records and progress of one assigned partition.
+// - `task` processes individual records.
+// - `commit` and `transaction` commit offsets and rewind to the committed offsets.
+// - `claim` acquires the fencing token for writes to the external store.
+// - `restore` restores state from the changelog.
+// - `changelog_writes` finds the changelog leader epochs that contain a transaction's writes.
+// - `clients` holds the embedded clients, and `store_client` the connection to the store.
 
 mod changelog_writes;
 mod claim;
@@ -33,14 +31,17 @@ mod commit;
 pub mod copy;
 mod engine;
 pub mod format;
+#[doc(hidden)]
 pub mod journal;
 pub mod ledger;
 mod membership;
 mod partition_state;
+#[doc(hidden)]
 pub mod processor;
 mod restore;
 pub mod retry;
 mod rewind_epochs;
+#[doc(hidden)]
 pub mod store;
 mod store_client;
 mod task;
@@ -58,6 +59,7 @@ use alloc::vec::Vec;
 use crate::client::app::clients::{Clients, Inbox};
 use crate::client::app::engine::{Closing, Engine, TurnOutput};
 use crate::client::app::journal::{Cause, Entry, Journal};
+#[doc(inline)]
 pub use crate::client::app::processor::{Context, Processor};
 
 use crate::config::{AppConfig, ConsumerConfig, ProducerConfig};
@@ -72,6 +74,7 @@ use crate::time::{Instant, Now, earliest};
 
 /// The parameters for starting an application process.
 #[derive(Clone, Debug)]
+#[doc(hidden)]
 pub struct AppSetup {
     /// The name of the process. It stays the same across restarts.
     pub client_id: Arc<str>,
@@ -98,6 +101,7 @@ const MAX_TURNS: u32 = 100_000;
 
 /// An application process.
 #[derive(Clone, Debug)]
+#[doc(hidden)]
 pub struct App<P> {
     rng: Rng,
     clients: Clients,

@@ -272,6 +272,7 @@ impl Context<'_> {
     }
 
     /// Adds a note for checkers and counters.
+    #[doc(hidden)]
     pub fn note(&mut self, note: ApplicationNote) {
         self.actions.notes.push(note);
     }

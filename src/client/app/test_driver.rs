@@ -48,6 +48,7 @@ pub struct ProcessResult {
     pub again_after: Option<Duration>,
     /// The request to the external store.
     pub call: Option<StoreRequest>,
+    #[doc(hidden)]
     pub notes: Vec<ApplicationNote>,
 }
 

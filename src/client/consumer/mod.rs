@@ -1,15 +1,17 @@
-//! The consumer. It fetches its partitions from their leaders and delivers each record once, in
-//! order. Partitions are assigned either by the application or by the consumer group.
-//!
-//! - `position` tracks the position in a partition and the request needed to continue.
-//! - `fetcher` sends one fetch at a time to each leader, and resets and validates positions.
-//! - `sessions` keeps the fetch sessions, and skips the partitions that are idle in them.
-//! - `buffer` holds fetched batches, which are decoded only when the application polls.
-//! - `poll` completes polls with records or a rebalance notification.
-//! - `group` sends the requests to the group coordinator.
-//! - `membership` implements the member's side of both group protocols.
-//! - [`assignor`] computes the assignment on the leader of a classic group.
-//! - `commit`, `autocommit` and `committed` write and read the group's offsets.
+//! The consumer. Only its partition [`assignor`] can be replaced.
+
+// The consumer. It fetches its partitions from their leaders and delivers each record once, in
+// order. Partitions are assigned either by the application or by the consumer group.
+//
+// - `position` tracks the position in a partition and the request needed to continue.
+// - `fetcher` sends one fetch at a time to each leader, and resets and validates positions.
+// - `sessions` keeps the fetch sessions, and skips the partitions that are idle in them.
+// - `buffer` holds fetched batches, which are decoded only when the application polls.
+// - `poll` completes polls with records or a rebalance notification.
+// - `group` sends the requests to the group coordinator.
+// - `membership` implements the member's side of both group protocols.
+// - `assignor` computes the assignment on the leader of a classic group.
+// - `commit`, `autocommit` and `committed` write and read the group's offsets.
 
 pub mod assignor;
 mod autocommit;
@@ -25,6 +27,7 @@ mod sessions;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
 pub use self::membership::embedded::decode_assignment;
 
 use alloc::collections::BTreeMap;
@@ -55,6 +58,7 @@ use crate::time::{Instant, Now, earliest};
 
 /// The parameters for starting a consumer.
 #[derive(Clone, Debug)]
+#[doc(hidden)]
 pub struct ConsumerSetup {
     pub client_id: Arc<str>,
     /// The bootstrap servers. One reachable server is enough.
@@ -69,6 +73,7 @@ pub struct ConsumerSetup {
 
 /// The group that a consumer joins when it subscribes, and commits offsets for.
 #[derive(Clone, Debug)]
+#[doc(hidden)]
 pub struct GroupSetup {
     pub id: Arc<str>,
     /// The `group.instance.id` of a static member (KIP-345).
@@ -79,6 +84,7 @@ pub struct GroupSetup {
 
 /// A consumer client.
 #[derive(Clone, Debug)]
+#[doc(hidden)]
 pub struct Consumer {
     setup: Arc<ConsumerSetup>,
     rng: Rng,
