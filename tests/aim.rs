@@ -76,7 +76,7 @@ fn a_sweep_aims_at_early_commits_only_where_that_applies() {
 fn the_settings_that_a_sweep_adds_are_recorded() {
     let scenario = parse(WORKERS, &[]).in_sweep(1);
     let (report, recording) = record(&scenario, WORKERS.into(), 1);
-    assert!(report.repro.ends_with("--set aim=true --set aim-early-commits=true"));
+    assert!(report.repro.to_string().ends_with("--set aim=true --set aim-early-commits=true"));
     assert_ne!(report.digest, execute(&parse(WORKERS, &["aim=true"]), 1).digest);
     let recording = Recording::parse("run.toml", &recording.print()).unwrap();
     let recorded = recording.scenario().unwrap();

@@ -278,7 +278,7 @@ fn is_violated(name: &str, kinds: &[ClaimKind], cause: Cause, seed: u64) -> bool
     let report = run(name, cause, seed);
     let is_broken = |kind: &ClaimKind| {
         let claimed = format!("{} = ", kind.key());
-        report.findings.iter().any(|it| it.is_of_claims() && it.claim.contains(&claimed))
+        report.findings.iter().any(|it| it.is_of_claims() && it.claim().contains(&claimed))
     };
     kinds.iter().all(is_broken)
 }

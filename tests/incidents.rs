@@ -55,7 +55,7 @@ fn every_incident_is_reported_with_its_cause() {
         assert_eq!(report.broken(), ["S2"], "{name}: {:?}", report.findings);
         let mut statements = report.account.iter().filter(|statement| statement.harm == kind);
         assert!(statements.any(|it| it.why.contains(cause)), "{name}: {:?}", report.account);
-        assert!(report.findings[0].claim.contains(kind.key()), "{name}: {:?}", report.findings);
+        assert!(report.findings[0].claim().contains(kind.key()), "{name}: {:?}", report.findings);
     }
 }
 

@@ -35,7 +35,7 @@ fn each_known_issue_is_reproduced_by_its_scenario() {
         let report = run(&text, &[]);
         assert_eq!(report.verdict, Verdict::Violated, "{name}: {}", report.why);
         assert_eq!(report.holes.first().map(|(found, _)| *found), Some(issue));
-        let first = &report.findings[0].code;
+        let first = report.findings[0].property.code();
         assert!(text.contains(&format!("violates = [\"{first}\"]")), "{name}: {first}");
     }
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use seedlog::config::{ControllerConfig, QuorumConfig, TopicConfig};
+use seedlog_sim::check::Family;
 use seedlog_sim::execute::execute;
 use seedlog_sim::run::Verdict;
 use seedlog_sim::scenario::catalog::{Class, Section};
@@ -40,7 +41,8 @@ fn behavior(scenario: &str, overrides: &[String]) -> String {
     let parsed = parsed.unwrap_or_else(|error| panic!("{overrides:?}: {error}"));
     let report = execute(&Arc::new(parsed), 1);
     assert_ne!(report.verdict, Verdict::Panicked, "{overrides:?}: {:?}", report.findings);
-    let checks: Vec<_> = report.checks.iter().filter(|check| !check.0.starts_with('K')).collect();
+    let checks: Vec<_> =
+        report.checks.iter().filter(|(check, _)| check.family() != Family::Quorum).collect();
     let totals = (report.events, report.simulated_ms, report.acked, report.consumed);
     let counts = (&report.counters, &report.faults, &report.sometimes, checks);
     format!("{:?}", (report.verdict, totals, counts, &report.latencies))

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use seedlog::defect::Defect;
+use seedlog_sim::check::Property;
 use seedlog_sim::command::{execute, finish};
 use seedlog_sim::run::{Recording, Report, Run, Verdict};
 use seedlog_sim::scenario::Scenario;
@@ -62,20 +63,21 @@ fn zero_budget_writes_the_recording_and_a_passing_run_writes_nothing() {
 
 /// Runs a file from `repros/`. Returns the report and the invariants that the file expects to
 /// violate.
-fn repro(path: &Path, set: &[String]) -> (Report, Vec<String>) {
+fn repro(path: &Path, set: &[String]) -> (Report, Vec<Property>) {
     let (file, text) =
         (path.display().to_string(), fs::read_to_string(path).expect("the file is readable"));
     if Recording::is_one(&text) {
         let mut recording = Recording::parse(&file, &text).expect("the recording parses");
         recording.overrides.extend_from_slice(set);
-        let expected = recording.broken.clone();
+        let expected =
+            recording.broken.iter().filter_map(|code| Property::from_code(code)).collect();
         return (
             finish(Run::replaying(recording, None).expect("the recording's scenario parses")),
             expected,
         );
     }
     let scenario = Arc::new(Scenario::parse(&file, &text, set).expect("the scenario parses"));
-    (execute(&scenario, scenario.seed), scenario.violates.iter().map(ToString::to_string).collect())
+    (execute(&scenario, scenario.seed), scenario.violates.clone())
 }
 
 #[test]
@@ -87,7 +89,7 @@ fn every_repro_fails_with_its_defect_and_not_without() {
         missing.map(|defect| format!("{defect}: has no repro")).collect();
     for path in fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()) {
         let (on, expected) = repro(&path, &[]);
-        if !on.findings.first().is_some_and(|first| expected.contains(&first.code)) {
+        if !on.findings.first().is_some_and(|first| expected.contains(&first.property)) {
             failures.push(format!(
                 "{}: violates {:?}, expected {expected:?}",
                 path.display(),

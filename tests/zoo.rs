@@ -33,8 +33,8 @@ fn every_zoo_scenario_fails_with_its_defect_and_holds_without() {
                 .push(format!("{defect}: {:?} with the defect enabled: {}", on.verdict, on.why));
         }
         let expected = scenario(defect, &[]).violates.clone();
-        let first = on.findings.first().map(|finding| &*finding.code);
-        if !expected.iter().any(|code| Some(&**code) == first) {
+        let first = on.findings.first().map(|finding| finding.property);
+        if !first.is_some_and(|first| expected.contains(&first)) {
             failures
                 .push(format!("{defect}: the first violation is {first:?}, expected {expected:?}"));
         }

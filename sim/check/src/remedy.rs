@@ -117,7 +117,7 @@ impl Trials<'_> {
         }
         let run = |at: usize| {
             let (index, scenario, seed) = &runs[at];
-            (!is_interrupted()).then(|| self.cache.run(&rows[*index].text, scenario, *seed))
+            (!is_interrupted()).then(|| self.report(&rows[*index], scenario, *seed))
         };
         let reports = parallel::until(self.threads, runs.len(), run, Option::is_none);
         let empty = |row: &Row| Row { text: row.text.clone(), reports: Vec::new(), ..*row };
@@ -126,6 +126,16 @@ impl Trials<'_> {
             rows[*index].reports.push(report?);
         }
         Some(rows)
+    }
+
+    /// Runs one seed. `scenario` is the text of `row`, parsed with any overrides.
+    fn report(&self, row: &Row, scenario: &Arc<Scenario>, seed: u64) -> Report {
+        let mut scenario = Arc::clone(scenario);
+        // Only ephemeral storage makes a script differ from that with persistent storage.
+        if self.persistent.iter().all(|persistent| persistent.text != row.text) {
+            Arc::make_mut(&mut scenario).has_ephemeral_storage = true;
+        }
+        self.cache.run(&row.text, &scenario, seed)
     }
 
     fn run_one(&self, row: &Row, set: &[String], seeds: Range<u64>) -> Option<Row> {
@@ -151,7 +161,6 @@ impl Trials<'_> {
     /// Makes the storage the cause of a problem that the failure lacks with persistent storage.
     fn attribute_to_storage(&self, statement: &mut Statement, persistent: &Row) -> Option<()> {
         let kind = statement.harm;
-        statement.describe_wipe_as("lost its ephemeral storage");
         if kind != ClaimKind::Blocked
             && self.run_one(persistent, &[], self.all_seeds())?.worst(kind) == 0
         {
@@ -319,7 +328,7 @@ impl Trials<'_> {
                 candidates: &candidates,
                 is_canceled: &is_interrupted,
             };
-            let run = |scenario: &Arc<Scenario>, seed| self.cache.run(&row.text, scenario, seed);
+            let run = |scenario: &Arc<Scenario>, seed| self.report(row, scenario, seed);
             let verified = experiment.first_fix(first, Some(&run))?;
             if so_far.is_some_and(|fix| fix.set != verified.fix.set) {
                 restarts += 1;

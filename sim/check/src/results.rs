@@ -171,7 +171,7 @@ impl Row {
 
 /// Returns why a run did not get to its end, or could not check a claim.
 pub fn incomplete_reason(report: &Report) -> Option<String> {
-    let stopped = report.findings.iter().find(|finding| finding.code != "S2");
+    let stopped = report.findings.iter().find(|finding| !finding.is_of_claims());
     match stopped {
         Some(finding) => Some(report.cause().unwrap_or_else(|| finding.detail.clone())),
         None if report.verdict == Verdict::Undecided => Some(report.why.clone()),

@@ -19,7 +19,7 @@ use seedlog::op::{ConsumedRecord, SendRecord};
 use crate::analysis::sweep::{SeedResult, run_seed};
 use crate::app::{AppKind, AppTable, Feed, HostSetup, ProcessorKind, Registry};
 use crate::check::{ExpectedOutputs, Invariant};
-use crate::run::{Format, Report, Run, Trace, Verdict};
+use crate::run::{Format, Report, Repro, Run, Trace, Verdict};
 use crate::scenario::Scenario;
 use seedlog_run::execute::{finish, trace};
 use seedlog_run::print::{out as print_out, report as print_report};
@@ -234,7 +234,7 @@ impl Simulation {
     fn finish(&self, run: Run) -> Report {
         let mut report = finish(run);
         if self.has_user_code {
-            report.repro = rerun_command(report.seed);
+            report.repro = Repro::Other(rerun_command(report.seed));
         }
         report
     }

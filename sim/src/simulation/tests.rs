@@ -47,7 +47,7 @@ fn a_run_with_user_code_is_reproduced_by_its_test() {
         .processor("mine", |setup| Tickets { output: setup.output(), format: setup.format() });
     let report = custom.run(7);
     assert!(report.count("processed") > 0 && report.count("malformed") == 0, "{report:?}");
-    assert_eq!(report.repro, RERUN);
+    assert_eq!(report.repro.to_string(), RERUN);
     let text = panic_of(|| custom.check(7..8));
     assert!(
         text.ends_with(&format!("\nTo reproduce:\n{RERUN}")) && !text.contains("sim run"),
@@ -271,7 +271,7 @@ fn a_panic_in_user_code_names_the_application() {
     let report = copying("at-least-once", |_, _| panic!("no seats")).run(1);
     assert_eq!(report.verdict, Verdict::Panicked);
     let finding = &report.findings[0];
-    assert_eq!(finding.claim, "no application, feed or invariant panics");
+    assert_eq!(finding.claim(), "no application, feed or invariant panics");
     let (source, reason) = finding.detail.split_once(", panicked: no seats at ").expect("a place");
     assert!(source.contains(" (mine application), at in-"), "{source}");
     assert!(reason.contains("tests.rs:"), "{reason}");

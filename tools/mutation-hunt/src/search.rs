@@ -183,7 +183,9 @@ pub fn failed_check(case: &TestCase, mutant: u16, result: &CaseResult) -> Option
     };
     match result.report.verdict {
         Verdict::Held => None,
-        Verdict::Violated | Verdict::Panicked => Some(result.report.findings[0].code.clone()),
+        Verdict::Violated | Verdict::Panicked => {
+            Some(result.report.findings[0].property.code().into())
+        }
         Verdict::Undecided => {
             let is_zoo = !case.scenario.violates.is_empty();
             (!is_zoo && (case.seed..case.seed + 3).rev().all(is_undecided))

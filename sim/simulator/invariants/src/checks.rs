@@ -4,46 +4,56 @@ use seedlog::time::Instant;
 use strum::VariantArray;
 
 use super::known_issue::KnownIssues;
+use super::property::Family;
 use super::subject::{Detail, Subject};
 
-/// Defines [`Check`] with a required code, names and description for each variant. A macro is used
-/// because strum's messages are optional.
+/// Defines [`Check`] with a required family, code, names and description for each variant. A macro
+/// is used because strum's messages are optional.
 macro_rules! checks {
-    ($($variant:ident = $code:literal $id:literal $name:literal $claim:literal,)*) => {
+    ($(
+        [$family:ident]
+        $($variant:ident = $code:literal $id:literal $name:literal $claim:literal,)*
+    )*) => {
         /// An invariant that the simulator checks.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, VariantArray)]
         pub enum Check {
-            $(#[doc = concat!($name, ": ", $claim)] $variant,)*
+            $($(#[doc = concat!($name, ": ", $claim)] $variant,)*)*
         }
 
         impl Check {
             /// Returns the code that JSON reports and recordings use.
             #[must_use]
             pub const fn code(self) -> &'static str {
-                match self { $(Check::$variant => $code,)* }
+                match self { $($(Check::$variant => $code,)*)* }
             }
 
             /// Returns the name that messages, scenarios and `sim describe` use.
             #[must_use]
             pub const fn id(self) -> &'static str {
-                match self { $(Check::$variant => $id,)* }
+                match self { $($(Check::$variant => $id,)*)* }
             }
 
             #[must_use]
             pub const fn name(self) -> &'static str {
-                match self { $(Check::$variant => $name,)* }
+                match self { $($(Check::$variant => $name,)*)* }
             }
 
             /// Returns a one-sentence description of the invariant.
             #[must_use]
             pub const fn claim(self) -> &'static str {
-                match self { $(Check::$variant => $claim,)* }
+                match self { $($(Check::$variant => $claim,)*)* }
+            }
+
+            #[must_use]
+            pub const fn family(self) -> Family {
+                match self { $($(Check::$variant)|* => Family::$family,)* }
             }
         }
     };
 }
 
 checks! {
+    [Replication]
     LogMatching = "R1" "replicas-match" "LogMatching"
         "two replicas hold the same batches below both of their high watermarks",
     EpochOffsetUnique = "R2" "unique-epoch-offset" "EpochOffsetUnique"
@@ -70,6 +80,8 @@ checks! {
         "a record acknowledged with acks=all is committed and remains on at least one replica",
     Compaction = "R12" "safe-compaction" "CompactionKeeps"
         "compaction removes only superseded records, aborted records and expired tombstones",
+
+    [Quorum]
     ElectionSafety = "K1" "one-quorum-leader" "ElectionSafety"
         "at most one controller leads a quorum epoch",
     QuorumLeaderCompleteness = "K2" "quorum-leader-complete" "QuorumLeaderCompleteness"
@@ -88,6 +100,8 @@ checks! {
         "a snapshot covers only committed records, and a leader never loads one",
     NoUncommittedReply = "K9" "committed-responses" "NoUncommittedReply"
         "the controller's responses reflect only committed metadata",
+
+    [Producer]
     SequenceContiguity = "P1" "contiguous-sequences" "SequenceContiguity"
         "a producer session's committed batches have contiguous sequences from 0",
     NoDuplicate = "P2" "idempotent-write" "NoDuplicate"
@@ -101,6 +115,8 @@ checks! {
     RetryRecognised = "P6" "retry-recognized" "RetryRecognised"
         "a retry of one of the producer's last five batches in the leader's log is not rejected \
          as out of order",
+
+    [History]
     InconsistentOffsets = "J1" "same-record-at-offset" "inconsistent-offsets"
         "all consumers read the same record at an offset",
     Duplicate = "J2" "one-offset-per-record" "duplicate"
@@ -125,6 +141,8 @@ checks! {
         "transactions never read each other's writes in a cycle",
     StaleRead = "J12" "no-stale-balance" "stale-balance"
         "no ledger request acts on a balance that another request has since changed",
+
+    [Transaction]
     LegalTransition = "T1" "transaction-states" "LegalTxnTransition"
         "a transactional ID makes only the state transitions that the protocol allows",
     MarkerAttribution = "T2" "transaction-markers" "MarkerAttribution"
@@ -146,6 +164,8 @@ checks! {
         "the transaction outcome reported to a client matches what consumers see",
     OffsetOutputAtomic = "T10" "atomic-offsets" "OffsetOutputAtomic"
         "a transaction's offset commits are applied if and only if its records are visible",
+
+    [Group]
     SingleOwner = "G1" "single-assignment" "SingleOwner"
         "a partition is assigned to at most one member of a group",
     NoTwoBelievers = "G2" "single-owner" "NoTwoBelievers"
@@ -159,6 +179,8 @@ checks! {
     ResetPolicy = "G7" "offset-reset-policy" "ResetPolicy"
         "a consumer without a position starts where auto.offset.reset specifies, and skips \
          nothing else",
+
+    [Application]
     AtLeastOnce = "A1" "at-least-once" "AtLeastOnce"
         "every input record below the group's committed offset was processed",
     ExactlyOnce = "A2" "exactly-once" "ExactlyOnce"
@@ -166,6 +188,8 @@ checks! {
          guarantee allows",
     PerKeyOrder = "A3" "order-per-key" "PerKeyOrder"
         "the outputs for one key keep the order of their inputs",
+
+    [Ledger]
     Conservation = "L1" "money-conserved" "Conservation"
         "money is neither created nor lost",
     NoOverdraft = "L2" "no-overdraft" "NoOverdraft"
@@ -174,8 +198,12 @@ checks! {
         "no request moves its money twice, and no funding pays out more than its amount",
     DeterministicFold = "L4" "balance-matches-postings" "DeterministicFold"
         "an account's state equals the sum of its committed postings",
+
+    [User]
     UserInvariant = "U1" "user-invariant" "user"
         "a user-defined invariant holds",
+
+    [Conformance]
     AnsweredInTime = "D1" "timely-response" "AnsweredInTime"
         "each request gets one response, as soon as possible and within its timeout",
     NoFlood = "D2" "retry-backoff" "NoFlood"
@@ -206,6 +234,13 @@ checks! {
 
 impl Check {
     pub const ALL: &'static [Check] = Check::VARIANTS;
+
+    /// Returns the check whose evaluations a counter such as `check.isr-complete` counts.
+    #[must_use]
+    pub fn of_counter(counter: &str) -> Option<Check> {
+        let name = counter.strip_prefix("check.")?;
+        Check::ALL.iter().copied().find(|check| check.id() == name || check.code() == name)
+    }
 
     /// Returns the user-facing name of the property that this check shares with related checks.
     #[must_use]
@@ -285,7 +320,7 @@ impl Check {
     }
 
     fn concerns_quorum(self) -> bool {
-        self.code().starts_with('K') || self == Check::JustVoter
+        self.family() == Family::Quorum || self == Check::JustVoter
     }
 
     /// Returns whether the check concerns the records that consumers fetch.

@@ -1,69 +1,130 @@
-//! The names of all invariants, including those that the run loop checks itself.
+//! Everything that a run can violate: the checks, and what the run loop checks itself.
 
-use seedlog_invariants::Check;
+use super::checks::Check;
 
-/// An invariant as users see it.
+/// What a finding violates. The manual calls all but the panics invariants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct InvariantName {
-    /// What messages and scenarios call it, such as `isr-complete`.
-    pub id: &'static str,
-    /// What JSON reports and recordings call it, such as `R4`. Scenarios accept it too.
-    pub code: &'static str,
-    /// The property that it shares with related invariants.
-    pub group: &'static str,
-    /// What it states.
-    pub claim: &'static str,
+pub enum Property {
+    Check(Check),
+    /// Clients finish their work after the faults end.
+    Progress,
+    /// The assertions of the script hold.
+    Script,
+    /// The claims and limits of the scenario hold.
+    Claims,
+    /// The core and the simulator do not panic.
+    Panic,
+    /// A user's applications, feeds and invariants do not panic.
+    UserPanic,
 }
 
-impl InvariantName {
-    pub const PROGRESS: InvariantName = InvariantName {
-        id: "progress",
-        code: "L0",
-        group: "the run as a whole",
-        claim: "once enough servers are healthy, partitions have leaders and full ISRs, sends are \
-                acknowledged, and consumers and applications read all records",
-    };
-    pub const SCRIPT: InvariantName = InvariantName {
-        id: "script-assertion",
-        code: "S1",
-        claim: "the script's assertions hold",
-        ..InvariantName::PROGRESS
-    };
-    pub const CLAIMS: InvariantName = InvariantName {
-        id: "claims",
-        code: "S2",
-        claim: "the claims of the scenario hold",
-        ..InvariantName::PROGRESS
-    };
+/// The part of the system that a property concerns. It selects the events and the mitigations that
+/// are relevant to a violation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Family {
+    Replication,
+    Quorum,
+    Producer,
+    /// What clients observe.
+    History,
+    Transaction,
+    Group,
+    Application,
+    Ledger,
+    User,
+    Conformance,
+    Progress,
+    /// The script, claims and limits of the scenario.
+    Scenario,
+    Panic,
+}
 
-    pub fn all() -> impl Iterator<Item = InvariantName> {
-        let checks = Check::ALL.iter().map(|check| InvariantName {
-            id: check.id(),
-            code: check.code(),
-            group: check.group(),
-            claim: check.claim(),
-        });
-        checks.chain([InvariantName::PROGRESS, InvariantName::SCRIPT, InvariantName::CLAIMS])
+impl Property {
+    /// Returns the properties that scenarios can name, which are all but the panics.
+    pub fn invariants() -> impl Iterator<Item = Property> {
+        let checks = Check::ALL.iter().copied().map(Property::Check);
+        checks.chain([Property::Progress, Property::Script, Property::Claims])
     }
 
     /// Returns the invariant that has this identifier or this code.
     #[must_use]
-    pub fn find(name: &str) -> Option<InvariantName> {
-        InvariantName::all().find(|invariant| invariant.id == name || invariant.code == name)
+    pub fn find(name: &str) -> Option<Property> {
+        Property::invariants().find(|invariant| invariant.id() == name || invariant.code() == name)
     }
 
-    /// Returns the identifier for a code, or the code itself if no invariant has it.
+    /// Reads a code of a JSON report or a recording. Both kinds of panic have the same code.
     #[must_use]
-    pub fn id_of(code: &str) -> &str {
-        InvariantName::find(code).map_or(code, |invariant| invariant.id)
+    pub fn from_code(code: &str) -> Option<Property> {
+        Property::invariants().chain([Property::Panic]).find(|property| property.code() == code)
     }
 
-    /// Returns the invariant whose checks a counter such as `check.isr-complete` counts.
+    /// Returns the code that JSON reports and recordings use, such as `R4`.
     #[must_use]
-    pub fn of_counter(counter: &str) -> Option<InvariantName> {
-        let invariant = InvariantName::find(counter.strip_prefix("check.")?)?;
-        Check::ALL.iter().any(|check| check.code() == invariant.code).then_some(invariant)
+    pub const fn code(self) -> &'static str {
+        match self {
+            Property::Check(check) => check.code(),
+            Property::Progress => "L0",
+            Property::Script => "S1",
+            Property::Claims => "S2",
+            Property::Panic | Property::UserPanic => "panic",
+        }
+    }
+
+    /// Returns the identifier that messages and scenarios use, such as `isr-complete`.
+    #[must_use]
+    pub const fn id(self) -> &'static str {
+        match self {
+            Property::Check(check) => check.id(),
+            Property::Progress => "progress",
+            Property::Script => "script-assertion",
+            Property::Claims => "claims",
+            Property::Panic | Property::UserPanic => "panic",
+        }
+    }
+
+    /// Returns the `name` of a violation in JSON reports.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Property::Check(check) => check.name(),
+            Property::Progress => "Progress",
+            Property::Script => "Script",
+            Property::Claims => "Claims",
+            Property::Panic => "Panic",
+            Property::UserPanic => "UsersPanic",
+        }
+    }
+
+    /// Returns a one-sentence description of the property.
+    #[must_use]
+    pub const fn claim(self) -> &'static str {
+        match self {
+            Property::Check(check) => check.claim(),
+            Property::Progress => {
+                "once enough servers are healthy, partitions have leaders and full ISRs, sends are \
+                 acknowledged, and consumers and applications read all records"
+            }
+            Property::Script => "the script's assertions hold",
+            Property::Claims => "the claims of the scenario hold",
+            Property::Panic => "neither the core nor the simulator panics",
+            Property::UserPanic => "no application, feed or invariant panics",
+        }
+    }
+
+    /// Returns the heading under which the manual lists the property.
+    #[must_use]
+    pub const fn group(self) -> &'static str {
+        if let Property::Check(check) = self { check.group() } else { "the run as a whole" }
+    }
+
+    #[must_use]
+    pub const fn family(self) -> Family {
+        match self {
+            Property::Check(check) => check.family(),
+            Property::Progress => Family::Progress,
+            Property::Script | Property::Claims => Family::Scenario,
+            Property::Panic | Property::UserPanic => Family::Panic,
+        }
     }
 }
 
@@ -73,9 +134,16 @@ mod tests {
 
     #[test]
     fn each_name_and_each_code_belongs_to_one_invariant() {
-        for invariant in InvariantName::all() {
-            assert_eq!(InvariantName::find(invariant.id), Some(invariant));
-            assert_eq!(InvariantName::find(invariant.code), Some(invariant));
+        for invariant in Property::invariants() {
+            assert_eq!(Property::find(invariant.id()), Some(invariant));
+            assert_eq!(Property::find(invariant.code()), Some(invariant));
+            assert_eq!(Property::from_code(invariant.code()), Some(invariant));
         }
+    }
+
+    #[test]
+    fn a_scenario_cannot_name_a_panic() {
+        assert_eq!(Property::find("panic"), None);
+        assert_eq!(Property::from_code(Property::UserPanic.code()), Some(Property::Panic));
     }
 }

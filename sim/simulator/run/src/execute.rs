@@ -5,7 +5,8 @@ use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Once};
 
-use seedlog_cluster::scenario::Scenario;
+use seedlog_cluster::scenario::{self, Scenario};
+use seedlog_invariants::Property;
 use seedlog_invariants::panics::take_panic_source;
 
 use crate::cause::Cause;
@@ -81,25 +82,12 @@ pub fn panicked(run: &Run, payload: &(dyn Any + Send)) -> Report {
     report.verdict = Verdict::Panicked;
     report.why.clear();
     let message = why_panicked(payload);
-    let [internal, user_code] = Finding::PANICS;
-    let (name, claim, detail) = match take_panic_source() {
-        None => (internal, "neither the core nor the simulator panics", message),
-        Some(source) => (
-            user_code,
-            "no application, feed or invariant panics",
-            format!("{source}, panicked: {message}"),
-        ),
+    let (property, detail) = match take_panic_source() {
+        None => (Property::Panic, message),
+        Some(source) => (Property::UserPanic, format!("{source}, panicked: {message}")),
     };
-    report.diagnosis = Some(("panic".into(), Reason::new(Cause::Panic, detail.clone())));
-    let finding = Finding {
-        code: "panic".into(),
-        name: name.into(),
-        claim: claim.into(),
-        at_ms: report.simulated_ms,
-        event: report.events,
-        subject: seedlog_invariants::Subject::from_text(&detail),
-        detail,
-    };
+    report.diagnosis = Some((property.code().into(), Reason::new(Cause::Panic, detail.clone())));
+    let finding = Finding::new(property, report.simulated_ms, report.events, detail);
     report.findings.insert(0, finding);
     report
 }
@@ -136,9 +124,8 @@ pub fn record(scenario: &Arc<Scenario>, text: String, seed: u64) -> (Report, Rec
 ///
 /// # Errors
 /// Fails if the recorded scenario cannot be parsed.
-pub fn observe_again(recording: Recording) -> Result<(Report, Recording), String> {
-    let run = Run::replaying(recording.clone(), None);
-    let (report, checkpoints) = observe(&mut run.map_err(|error| error.to_string())?);
+pub fn observe_again(recording: Recording) -> Result<(Report, Recording), scenario::Error> {
+    let (report, checkpoints) = observe(&mut Run::replaying(recording.clone(), None)?);
     let recording = Recording {
         checkpoints,
         verdict: report.verdict.name().into(),
@@ -222,7 +209,7 @@ pub fn trace(mut run: Run, to: u64, mut write: impl FnMut(&str)) -> Report {
     });
     drain(&mut run, &mut write);
     for finding in &report.findings {
-        write(&format!("{}: {}\n", crate::print::check_label(&finding.code), finding.detail));
+        write(&format!("{}: {}\n", crate::print::check_label(finding.property), finding.detail));
     }
     report
 }

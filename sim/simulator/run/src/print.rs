@@ -4,9 +4,8 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 
 use seedlog::collections::CompactSort as _;
-use seedlog_cluster::scenario::InvariantName;
 use seedlog_cluster::scenario::claims::ClaimKind;
-use seedlog_invariants::Check;
+use seedlog_invariants::{Check, Family, Property};
 use seedlog_world::Fault;
 
 use crate::cause::Cause;
@@ -136,7 +135,7 @@ fn verification(report: &Report) -> String {
     let has_fixes = report.account.iter().any(|it| !it.fixes.is_empty());
     let is_claim = report.findings.first().is_some_and(Finding::is_of_claims);
     let is_shown = !report.fixes().is_empty() || (is_claim && has_fixes);
-    let run = report.run_arguments().filter(|_| is_shown);
+    let run = report.repro.run_arguments().filter(|_| is_shown);
     let text = run.map(|run| format!("for a verified fix, run: sim explain {run}"));
     text.map(|text| unwrapped_row("untested", &text)).unwrap_or_default()
 }
@@ -144,28 +143,32 @@ fn verification(report: &Report) -> String {
 /// Describes the violated property in words, followed by the name of its invariant.
 #[must_use]
 pub fn property(finding: &Finding) -> String {
-    labeled(&finding.claim, &finding.code)
+    labeled(&finding.claim(), finding.property)
 }
 
 /// Adds the name of an invariant to what it states. A claim of the scenario is its own name.
 #[must_use]
-pub fn labeled(claim: &str, code: &str) -> String {
-    if code == InvariantName::CLAIMS.code {
+pub fn labeled(claim: &str, property: Property) -> String {
+    if property == Property::Claims {
         return claim.into();
     }
-    format!("{claim} ({})", check_label(code))
+    format!("{claim} ({})", check_label(property))
 }
 
-/// Formats the code of a check for text output, such as `invariant isr-complete` for `R4`.
+/// Names a property in text output, such as `invariant isr-complete`.
 #[must_use]
-pub fn check_label(code: &str) -> String {
-    let id = InvariantName::id_of(code);
-    match code {
+pub fn check_label(property: Property) -> String {
+    let id = property.id();
+    let family = property.family();
+    if family == Family::User {
         // Users' tests match this text.
-        "U1" => "U1 user".into(),
-        "panic" => code.into(),
-        _ if code.starts_with('D') => format!("reference model, invariant {id}"),
-        _ => format!("invariant {id}"),
+        "U1 user".into()
+    } else if family == Family::Panic {
+        id.into()
+    } else if family == Family::Conformance {
+        format!("reference model, invariant {id}")
+    } else {
+        format!("invariant {id}")
     }
 }
 
@@ -174,7 +177,7 @@ fn commands(report: &Report) -> String {
     if report.verdict == Verdict::Held {
         return String::new();
     }
-    let next = report.run_arguments().zip(report.findings.first());
+    let next = report.repro.run_arguments().zip(report.findings.first());
     let next = next.map(|(run, finding)| {
         let from = match finding.is_of_claims() {
             true => String::new(),
@@ -272,21 +275,21 @@ const fn fault_noun(fault: Fault) -> &'static str {
     }
 }
 
-/// Returns how often each check ran, by code. The list is empty if the checkers were disabled.
+/// Returns how often each check ran. The list is empty if the checkers were disabled.
 #[must_use]
-pub fn check_counts(report: &Report) -> Vec<(String, u64)> {
-    report.checks.iter().map(|(code, _, checked, _)| (code.clone(), *checked)).collect()
+pub fn check_counts(report: &Report) -> Vec<(Check, u64)> {
+    report.checks.iter().map(|(check, count)| (*check, count.checked)).collect()
 }
 
-/// Lists the checked properties by group, given how often each check ran, by code. Groups that had
-/// nothing to check are named in one last row, except those that a scenario must opt in to.
+/// Lists the checked properties by group, given how often each check ran. Groups that had nothing
+/// to check are named in one last row, except those that a scenario must opt in to.
 #[must_use]
-pub fn checked(counts: &[(String, u64)]) -> String {
+pub fn checked(counts: &[(Check, u64)]) -> String {
     if counts.is_empty() {
         return row("checked", "nothing");
     }
     let count_of = |check: Check| {
-        counts.iter().find(|(code, _)| code == check.code()).map_or(0, |(_, count)| *count)
+        counts.iter().find(|(counted, _)| *counted == check).map_or(0, |(_, count)| *count)
     };
     // Some transaction checks also run without transactions, and then hold trivially.
     let transactional = [Check::MarkerAttribution, Check::AtomicVisibility];
@@ -313,9 +316,11 @@ pub fn checked(counts: &[(String, u64)]) -> String {
 
 /// Lists how often each check ran, and the checks that never ran, by code.
 #[must_use]
-pub fn checks_by_code(counts: &[(String, u64)]) -> String {
-    let (used, unused): (Vec<_>, Vec<_>) =
-        counts.iter().cloned().partition(|(_, count)| *count > 0);
+pub fn checks_by_code(counts: &[(Check, u64)]) -> String {
+    let (used, unused): (Vec<_>, Vec<_>) = counts
+        .iter()
+        .map(|(check, count)| (check.code().to_owned(), *count))
+        .partition(|(_, count)| *count > 0);
     list_row("checks", pairs(&used)) + &list_row("not run", unused.into_iter().map(|it| it.0))
 }
 
@@ -434,8 +439,13 @@ mod tests {
 
     #[test]
     fn checks_are_summed_by_group() {
-        let counts = [("P3", 3_000), ("J7", 562), ("R1", 1), ("G1", 0)];
-        let text = checked(&counts.map(|(code, count)| (code.to_owned(), count)));
+        let counts = [
+            (Check::ProducerOrder, 3_000),
+            (Check::NonmonotonicSend, 562),
+            (Check::LogMatching, 1),
+            (Check::SingleOwner, 0),
+        ];
+        let text = checked(&counts);
         let (used, unused) = text.split_once("not tested").expect("some groups were not checked");
         let expected = "checked     replica consistency: 1 check\n            \
                         ordering per partition: 3,562 checks\n";
@@ -447,8 +457,12 @@ mod tests {
     #[test]
     fn transaction_groups_are_not_tested_without_a_transaction() {
         let text = |markers| {
-            let counts = [("R1", 1), ("T2", markers), ("T5", 1), ("T6", 9)];
-            checked(&counts.map(|(code, count)| (code.to_owned(), count)))
+            checked(&[
+                (Check::LogMatching, 1),
+                (Check::MarkerAttribution, markers),
+                (Check::NoHangingTransaction, 1),
+                (Check::LastStableBound, 9),
+            ])
         };
         let untested = "not tested  no loss of acknowledged records";
         let none = text(0);

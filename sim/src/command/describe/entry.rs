@@ -7,9 +7,8 @@ use serde::Serialize;
 
 use super::excerpts::{BY_CAUSE, Excerpt};
 use super::{faults, glossary, roles};
-use crate::check::Check;
+use crate::check::{Check, Property};
 use crate::command::simulator::held::INCONCLUSIVE_RUN;
-use crate::scenario::InvariantName;
 use seedlog_check::rules::RULES;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
@@ -105,8 +104,9 @@ impl Query {
     pub fn new(name: &str) -> Query {
         let is_variant = name.starts_with(char::is_uppercase);
         let check = Check::ALL.iter().find(|check| is_variant && check.name() == name);
-        let name = check.map_or(name, |check| check.code());
-        let id = InvariantName::of_counter(name).map_or(InvariantName::id_of(name), |of| of.id);
+        let check = check.copied().or_else(|| Check::of_counter(name));
+        let invariant = check.map(Property::Check).or_else(|| Property::find(name));
+        let id = invariant.map_or(name, |invariant| invariant.id());
         Query(id.replace(' ', "-"))
     }
 
@@ -241,10 +241,12 @@ const FULL_SUMMARIES: &[Summary] = &[
 
 fn invariants() -> Vec<Section> {
     let mut all: Vec<Section> = Vec::new();
-    for InvariantName { id, code, group, claim, .. } in InvariantName::all() {
+    for invariant in Property::invariants() {
+        let group = invariant.group();
+        let code = invariant.code();
         let entry = Entry {
-            id,
-            summary: sentence(claim),
+            id: invariant.id(),
+            summary: sentence(invariant.claim()),
             details: format!("It belongs to the group \"{group}\". Its code in JSON is {code}."),
             advice: "If a run violates it, run `sim explain` with the same scenario and seed."
                 .into(),

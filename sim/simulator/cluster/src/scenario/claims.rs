@@ -50,14 +50,6 @@ impl ClaimKind {
         alias::claim_key(self.name())
     }
 
-    /// Returns the kind of a claim in scenario syntax, such as `groups.g.skipped = 0`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of_claim(claim: &str) -> Option<ClaimKind> {
-        let key = claim.rsplit_once(" = ")?.0.rsplit('.').next()?;
-        ClaimKind::ALL.iter().copied().find(|kind| kind.key() == key)
-    }
-
     /// Combines counts. Waits can overlap, so `Blocked` takes the maximum. Other kinds take the
     /// sum.
     pub fn total(self, counts: impl Iterator<Item = u64>) -> u64 {
@@ -201,18 +193,6 @@ mod tests {
             claim(ClaimKind::Lost, Scope::Everybodys, 0),
         ];
         assert_eq!(claims, Ok(expected));
-    }
-
-    #[test]
-    fn the_kind_of_every_printed_claim_is_recognized() {
-        for &kind in ClaimKind::ALL {
-            for scope in
-                [Scope::Everybodys, Scope::Topic("a.lost".into()), Scope::Group("g = 1".into())]
-            {
-                let claim = Claim { harm: kind, whose: scope, most: 1500 }.to_string();
-                assert_eq!(ClaimKind::of_claim(&claim), Some(kind), "{claim}");
-            }
-        }
     }
 
     #[test]

@@ -61,6 +61,9 @@ pub struct Scenario {
     pub faults: Vec<FaultSource>,
     /// Whether each seed draws which faults are active, and how often.
     pub swarm: bool,
+    /// Whether a wiped disk stands for a replaced pod, which only changes the words of a cause.
+    /// No key sets it: `sim check` does.
+    pub has_ephemeral_storage: bool,
     /// Whether conformance checks are on (the `conformance` key).
     pub conduct: bool,
     pub atlas: FaultBudget,
@@ -89,7 +92,7 @@ pub struct Scenario {
     pub limits: Vec<Limit>,
     /// Invariant codes. The first violation of a run is expected to be one of them. Zoo scenarios
     /// use this to name the effect of their defect.
-    pub violates: Vec<Arc<str>>,
+    pub violates: Vec<seedlog_invariants::Property>,
     /// Settings that each run draws.
     pub draws: Vec<DrawnSetting>,
     /// The keys and values that this run drew.

@@ -121,6 +121,7 @@ impl Scenario {
             clock: clock(&mut root)?,
             faults: faults(&mut root, &topics)?,
             swarm: root.boolean("swarm")?.unwrap_or(false),
+            has_ephemeral_storage: false,
             conduct: root.boolean("conformance")?.unwrap_or(phases.calm > Duration::ZERO),
             atlas: budget,
             steps: script::steps(&mut root, &names)?,

@@ -1,11 +1,9 @@
 //! Reads `require` and `violates`.
 
-use std::sync::Arc;
-
 use seedlog::event::CoveragePoint;
+use seedlog_invariants::{Check, Property};
 use seedlog_world::Fault;
 
-use super::invariant::InvariantName;
 use super::read::Table;
 use super::script::condition::state_of;
 use super::text::Error;
@@ -28,11 +26,6 @@ pub struct Limit {
     pub at_most: u64,
 }
 
-/// The codes of the invariants that the run loop checks itself: liveness, script assertions, and
-/// the scenario's claims.
-pub const RUN_INVARIANTS: [&str; 3] =
-    [InvariantName::PROGRESS.code, InvariantName::SCRIPT.code, InvariantName::CLAIMS.code];
-
 /// The counters of clients and coordinators, other than `coordinators.STATE`.
 pub const COUNTERS: [&str; 7] =
     ["reordered", "committed", "aborted", "fenced", "refused", "rebalances", "rejoins"];
@@ -54,22 +47,22 @@ fn is_counted(name: &str) -> bool {
         return CoveragePoint::ALL.iter().any(|known| known.name() == point);
     }
     is_counter(name)
-        || InvariantName::of_counter(name).is_some()
+        || Check::of_counter(name).is_some()
         || matches!(name, "acked" | "consumed" | "consumed.percent" | "leaders" | "controllers")
 }
 
-/// Reads `violates = ["isr-complete", "R3"]`, and returns the codes.
-pub(super) fn expected_violations(root: &mut Table<'_>) -> Result<Vec<Arc<str>>, Error> {
-    let mut codes = Vec::new();
+/// Reads `violates = ["isr-complete", "R3"]`.
+pub(super) fn expected_violations(root: &mut Table<'_>) -> Result<Vec<Property>, Error> {
+    let mut invariants = Vec::new();
     for (location, name) in root.strings("violates")? {
-        let Some(invariant) = InvariantName::find(&name) else {
+        let Some(invariant) = Property::find(&name) else {
             let message = format!("unknown invariant {name:?}");
             let fix = "use a name such as isr-complete; `sim describe --kind invariant` lists them";
             return Err(root.error("violates", location, message, fix));
         };
-        codes.push(Arc::from(invariant.code));
+        invariants.push(invariant);
     }
-    Ok(codes)
+    Ok(invariants)
 }
 
 /// Reads `require = ["acked >= 100", "fault.crash >= 1", "fenced <= 0"]`.

@@ -81,10 +81,13 @@ fn writes_by_step(mut run: Run) -> Result<Vec<u64>, CommandError> {
         true
     });
     if report.is_red() {
-        return Err(CommandError::FailsWithoutCrash { repro: report.repro });
+        return Err(CommandError::FailsWithoutCrash { repro: report.repro.to_string() });
     }
     if !run.has_booted() {
-        return Err(CommandError::DoesNotBoot { reason: report.why, repro: report.repro });
+        return Err(CommandError::DoesNotBoot {
+            reason: report.why,
+            repro: report.repro.to_string(),
+        });
     }
     Ok(writes.split_off(1))
 }
@@ -180,7 +183,7 @@ impl Tally {
                 }
             };
             let CrashPoint { write, image } = point;
-            let arguments = report.run_arguments().unwrap_or_default();
+            let arguments = report.repro.run_arguments().unwrap_or_default();
             let end = write + 1;
             let lasts = print_duration(args.lasts);
             let timeline: String =

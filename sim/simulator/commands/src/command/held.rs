@@ -1,10 +1,11 @@
 //! Formats the report of `sim run` and `sim replay`, so that a run that held reads as a pass.
 
 use super::print::{self, row};
+use crate::check::Check;
 use crate::delivery::{Note, Statement};
 use crate::run::{Report, Verdict, shell_word};
+use crate::scenario::Scenario;
 use crate::scenario::claims::{Claim, ClaimKind};
-use crate::scenario::{InvariantName, Scenario};
 
 /// The number of lines in a report up to its verdict.
 const HEADING_LINES: usize = 2;
@@ -52,7 +53,7 @@ pub fn next_steps(report: &Report, scenario: &Scenario) -> String {
     );
     let missed = scenario.require.iter().find(|bound| report.count(&bound.name) < bound.at_least);
     if let Some(bound) = missed.filter(|bound| report.count(&bound.name) == 0) {
-        let name = InvariantName::of_counter(&bound.name).map_or(&*bound.name, |found| found.id);
+        let name = Check::of_counter(&bound.name).map_or(&*bound.name, |check| check.id());
         text += &format!(
             "\nIf your settings rule out {name}, no seed can hold until you remove it from \
              `require`.\nTo ignore that list, and check only what still applies:\n\

@@ -30,7 +30,7 @@ use seedlog_run::print;
 
 use self::cli::{Arguments, Cli, Command};
 use crate::analysis::parallel;
-use crate::scenario::InvariantName;
+use crate::check::Property;
 
 /// Prints the error of a command, if there is one, and returns the exit code.
 #[must_use]
@@ -103,10 +103,11 @@ pub fn dispatch<A: Arguments>(command: &Command<A>) -> Result<Option<u8>, Box<dy
 
 /// Formats the table of all invariants.
 fn invariants() -> String {
-    let row = |InvariantName { id, code, group, claim, .. }| {
-        format!("| {id} | {code} | {group} | {claim} |\n")
+    let row = |invariant: Property| {
+        let cells = [invariant.id(), invariant.code(), invariant.group(), invariant.claim()];
+        format!("| {} |\n", cells.join(" | "))
     };
-    let rows: String = InvariantName::all().map(row).collect();
+    let rows: String = Property::invariants().map(row).collect();
     format!(
         "\n# Invariants\n\nMessages use the name, and JSON the code. Scenarios accept both.\n\n\
          | Name | Code | Group | Invariant |\n|---|---|---|---|\n{rows}"

@@ -8,8 +8,8 @@ pub use seedlog_run::replay::{Replayed, replay};
 use super::cli::ReplayArgs;
 use super::error::{CommandError, RecordingError};
 use super::{execute, held, node, print};
-use crate::run::{Recording, Run};
-use crate::scenario::InvariantName;
+use crate::check::Property;
+use crate::run::{Recording, Repro, Run};
 use crate::scenario::text::read_file;
 
 /// Replays a run, and reports where it diverges from the recording.
@@ -35,10 +35,10 @@ pub fn command(args: &ReplayArgs) -> Result<u8, CommandError> {
     let recording = Recording::parse(&file, &text)?;
     let make = || Run::replaying(recording.clone(), args.delays);
     let mut replayed = replay(make()?, &recording);
-    replayed.report.repro = match args.delays {
+    replayed.report.repro = Repro::Other(match args.delays {
         Some(seed) => format!("sim replay {file} --delays {seed}"),
         None => format!("sim replay {file}"),
-    };
+    });
     let report = &replayed.report;
     let is_enough = !args.exact && args.delays.is_none() && replayed.has_applied(&recording);
     let code = if is_enough { report.verdict.exit_code() } else { replayed.exit_code() };
@@ -105,7 +105,10 @@ fn note(replayed: &Replayed, recording: &Recording, other_delays: bool) -> Strin
     let outcome = |verdict: &str, broken: &[String]| match broken {
         [] => verdict.to_string(),
         codes => {
-            let names = Vec::from_iter(codes.iter().map(|code| InvariantName::id_of(code)));
+            let names =
+                Vec::from_iter(codes.iter().map(|code| {
+                    Property::from_code(code).map_or(code.as_str(), |known| known.id())
+                }));
             format!("{verdict} ({})", names.join(", "))
         }
     };

@@ -134,7 +134,10 @@ fn zoo(folder: &Path) -> Result<String, CommandError> {
 
 fn found_as(report: &Report) -> String {
     let found = report.findings.first();
-    found.map_or_else(|| report.verdict.name().into(), |it| format!("{} {}", it.code, it.name))
+    found.map_or_else(
+        || report.verdict.name().into(),
+        |it| format!("{} {}", it.property.code(), it.property.name()),
+    )
 }
 
 /// Generates the table of the minimal reproductions that `sim shrink` produced for the zoo.

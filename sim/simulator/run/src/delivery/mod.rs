@@ -186,7 +186,7 @@ impl DeliveryReport {
             consumers,
             standalone,
             producers: cluster.all(Role::Producer).map(name).collect(),
-            outages: Outages::default(),
+            outages: Outages::new(scenario.has_ephemeral_storage),
             limits: Limits::default(),
             transactions: LongTransactions::default(),
             leaders: BTreeMap::new(),

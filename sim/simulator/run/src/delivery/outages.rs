@@ -36,12 +36,13 @@ impl OutageCause {
     }
 
     /// Returns the verb phrase that follows the process name.
-    pub(super) const fn words(self) -> &'static str {
+    const fn words(self, has_ephemeral_storage: bool) -> &'static str {
         match self {
             OutageCause::Crashed => "crashed",
             OutageCause::PowerLost => "lost power",
             OutageCause::Stopped => "was stopped",
             OutageCause::Paused => "was paused",
+            OutageCause::Wiped if has_ephemeral_storage => "lost its ephemeral storage",
             OutageCause::Wiped => "lost its disk",
             OutageCause::CutOff => "was partitioned from the network",
         }
@@ -54,6 +55,8 @@ pub struct Outage {
     pub process: ProcessId,
     name: Arc<str>,
     pub cause: OutageCause,
+    /// The cause as a verb phrase.
+    words: &'static str,
     pub from: Instant,
     /// `None` while the outage lasts.
     pub to: Option<Instant>,
@@ -74,7 +77,7 @@ impl Outage {
     /// Describes the outage, such as `b2 lost power at 12.3 s`.
     #[must_use]
     pub fn describe(&self) -> String {
-        format!("{} {} at {}", self.name, self.cause.words(), super::at(self.from))
+        format!("{} {} at {}", self.name, self.words, super::at(self.from))
     }
 }
 
@@ -85,8 +88,11 @@ pub fn describe_all(outages: &[&Outage]) -> String {
 }
 
 /// The most recent outages, in order of their start.
-#[derive(Clone, Debug, Default)]
-pub struct Outages(VecDeque<Outage>);
+#[derive(Clone, Debug)]
+pub struct Outages {
+    recent: VecDeque<Outage>,
+    has_ephemeral_storage: bool,
+}
 
 const MAX_OUTAGES: usize = 1 << 12;
 
@@ -94,18 +100,23 @@ const MAX_OUTAGES: usize = 1 << 12;
 const CAUSE_WINDOW: Duration = Duration::from_secs(1);
 
 impl Outages {
+    pub const fn new(has_ephemeral_storage: bool) -> Self {
+        Outages { recent: VecDeque::new(), has_ephemeral_storage }
+    }
+
     pub fn begin(&mut self, process: ProcessId, name: &Arc<str>, cause: OutageCause, now: Instant) {
         // A process crashes in order to have its disk wiped.
-        self.0.pop_back_if(|last| {
+        self.recent.pop_back_if(|last| {
             cause == OutageCause::Wiped && (last.process, last.from) == (process, now)
         });
-        let outage = Outage { process, name: Arc::clone(name), cause, from: now, to: None };
-        push_bounded(&mut self.0, outage, MAX_OUTAGES);
+        let words = cause.words(self.has_ephemeral_storage);
+        let outage = Outage { process, name: Arc::clone(name), cause, words, from: now, to: None };
+        push_bounded(&mut self.recent, outage, MAX_OUTAGES);
     }
 
     /// Ends a process's network isolation if `was_cut_off` is set, and its other outages otherwise.
     pub fn end(&mut self, process: ProcessId, was_cut_off: bool, now: Instant) {
-        for outage in self.0.iter_mut().rev().filter(|outage| outage.process == process) {
+        for outage in self.recent.iter_mut().rev().filter(|outage| outage.process == process) {
             if outage.to.is_none() && (outage.cause == OutageCause::CutOff) == was_cut_off {
                 outage.to = Some(now);
             }
@@ -114,7 +125,7 @@ impl Outages {
 
     /// Ends all network isolations.
     pub fn end_isolations(&mut self, now: Instant) {
-        for outage in &mut self.0 {
+        for outage in &mut self.recent {
             if outage.cause == OutageCause::CutOff && outage.to.is_none() {
                 outage.to = Some(now);
             }
@@ -124,7 +135,7 @@ impl Outages {
     /// Returns the outage that overlaps the interval most, among the processes that `accept`
     /// selects.
     pub fn during(&self, period: Period, accept: impl Fn(ProcessId) -> bool) -> Option<&Outage> {
-        let matching = self.0.iter().filter(|it| it.overlaps(period) && accept(it.process));
+        let matching = self.recent.iter().filter(|it| it.overlaps(period) && accept(it.process));
         matching.max_by_key(|outage| outage.within(period))
     }
 
@@ -138,7 +149,7 @@ impl Outages {
         let counts = |outage: &&Outage| {
             accept(outage.process) && (begins(outage) || outage.within(during) >= min)
         };
-        let mut found: Vec<&Outage> = self.0.iter().filter(counts).collect();
+        let mut found: Vec<&Outage> = self.recent.iter().filter(counts).collect();
         found.compact_sort_by_key(|outage| Reverse((begins(outage), outage.within(during))));
         found.truncate(3);
         found.compact_sort_by_key(|outage| outage.from);
@@ -149,7 +160,8 @@ impl Outages {
     /// interval.
     pub fn of(&self, name: &str, during: Period) -> Option<&Outage> {
         let min = during.length() / 4;
-        let matching = self.0.iter().filter(|it| *it.name == *name && it.within(during) >= min);
+        let matching =
+            self.recent.iter().filter(|it| *it.name == *name && it.within(during) >= min);
         matching.max_by_key(|outage| outage.within(during))
     }
 
@@ -161,23 +173,23 @@ impl Outages {
             let is_end = !matches!(outage.cause, OutageCause::Paused | OutageCause::CutOff);
             in_time && is_end && accept(outage.process)
         };
-        self.0.iter().filter(counts).count()
+        self.recent.iter().filter(counts).count()
     }
 
     /// Returns up to three power losses and wipes of the selected processes at or after `from`.
     pub fn data_losses(&self, from: Instant, accept: impl Fn(ProcessId) -> bool) -> Vec<&Outage> {
         let loses = |it: &&Outage| matches!(it.cause, OutageCause::PowerLost | OutageCause::Wiped);
-        let losses = self.0.iter().filter(loses);
+        let losses = self.recent.iter().filter(loses);
         losses.filter(|it| it.from >= from && accept(it.process)).take(3).collect()
     }
 
     /// Returns the first outage of a process that overlaps the interval.
     pub fn first(&self, period: Period, process: ProcessId) -> Option<&Outage> {
-        self.0.iter().find(|outage| outage.process == process && outage.overlaps(period))
+        self.recent.iter().find(|outage| outage.process == process && outage.overlaps(period))
     }
 
     /// Returns the last outage of a process that started at or before `now`.
     pub fn before(&self, now: Instant, process: ProcessId) -> Option<&Outage> {
-        self.0.iter().rev().find(|outage| outage.process == process && outage.from <= now)
+        self.recent.iter().rev().find(|outage| outage.process == process && outage.from <= now)
     }
 }

@@ -4,7 +4,6 @@ use seedlog::time::Instant;
 use seedlog_cluster::scenario::claims::{Claim, ClaimKind, Scope};
 use serde_json::{Value, json};
 
-use super::outages::OutageCause;
 use super::{ms, seconds, thousands};
 
 /// One delivery problem, with its cause and its mitigation.
@@ -45,22 +44,6 @@ pub(super) fn group_label(id: &str) -> String {
 }
 
 impl Statement {
-    /// Makes a statement about one group a statement about another.
-    #[doc(hidden)]
-    pub fn rename_group(&mut self, old: &str, new: &str) {
-        if self.group.as_deref() == Some(old) {
-            self.group = Some(new.into());
-            let [old, new] = [old, new].map(|id| group_label(id) + " ");
-            self.what = self.what.replacen(&old, &new, 1);
-        }
-    }
-
-    /// Replaces the words with which the cause says that a disk was erased.
-    #[doc(hidden)]
-    pub fn describe_wipe_as(&mut self, words: &str) {
-        self.why = self.why.replace(OutageCause::Wiped.words(), words);
-    }
-
     #[must_use]
     pub fn json(&self) -> Value {
         let fixes = self.fixes.iter().map(|fix| json!({ "set": fix.set, "cost": fix.cost }));

@@ -7,7 +7,7 @@ use seedlog_cluster::scenario::script::{
     Action, ClockAct, LinkAct, MessageHold, Number, ProcessAct, ProcessSet, Role, Step,
     TransactAct, Unflushed,
 };
-use seedlog_invariants::Decision;
+use seedlog_invariants::{Decision, Property};
 use seedlog_world::{Fault, PowerLoss, ProcessId};
 
 use super::script::StepDue;
@@ -136,7 +136,7 @@ impl Run {
         }
         if let Some(broken) = step.assert.iter().find(|assert| !now.holds(&assert.what)) {
             let detail = format!("{}: {:?} does not hold", self.location(step), broken.text);
-            self.violate("S1", "Script", "the script's assertions hold", detail);
+            self.violate(Property::Script, detail);
             return Ok(false);
         }
         for action in &step.act {

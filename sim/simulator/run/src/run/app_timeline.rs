@@ -15,7 +15,7 @@ use seedlog::machine::{Effect, Input};
 use seedlog::op::{Outcome, SendRecord};
 use seedlog_cluster::cluster::Process;
 use seedlog_cluster::scenario::script::{ProcessName, Role};
-use seedlog_invariants::{RecordId, Subject};
+use seedlog_invariants::{Property, RecordId, Subject};
 use seedlog_world::{Lifecycle, ProcessId, World};
 
 use super::Finding;
@@ -262,7 +262,7 @@ impl AppTimeline {
             return self.lines_around(finding.at_ms);
         }
         let (named, others) = self.records(&finding.subject, key);
-        let is_stuck = finding.code == "L0";
+        let is_stuck = finding.property == Property::Progress;
         let mut shown: Vec<&Entry> = Vec::new();
         if is_stuck {
             // Show the record that blocks progress, and the records after it.
@@ -456,6 +456,8 @@ fn entry_kind(note: &WorkedNote) -> Kind {
 
 #[cfg(test)]
 mod tests {
+    use seedlog_invariants::Check;
+
     use super::*;
     use crate::run::mentions;
 
@@ -481,15 +483,7 @@ mod tests {
     }
 
     fn finding(detail: &str) -> Finding {
-        Finding {
-            code: "U1".into(),
-            name: String::new(),
-            claim: String::new(),
-            at_ms: 0,
-            event: 90,
-            detail: String::new(),
-            subject: Subject::from_text(detail),
-        }
+        Finding::new(Property::Check(Check::UserInvariant), 0, 90, detail.into())
     }
 
     #[test]
@@ -535,15 +529,12 @@ mod tests {
             entry(50, error(99_000, "too large")),
         ];
         let timeline = AppTimeline { groups: Vec::new(), entries: lines };
-        let lines_for = |code: &str| {
+        let lines_for = |property| {
             let detail = "group g of the app has come to in-0 offset 3 and no further";
-            timeline.lines_about(
-                &Finding { code: code.into(), at_ms: 100_000, ..finding(detail) },
-                None,
-            )
+            timeline.lines_about(&Finding { property, at_ms: 100_000, ..finding(detail) }, None)
         };
-        assert_eq!(words(&lines_for("L0")), "20 23 40 50");
-        assert_eq!(words(&lines_for("U1")), "20 21");
+        assert_eq!(words(&lines_for(Property::Progress)), "20 23 40 50");
+        assert_eq!(words(&lines_for(Property::Check(Check::UserInvariant))), "20 21");
     }
 
     #[test]
@@ -562,7 +553,8 @@ mod tests {
             at(6, 60_001, Kind::Leader),
         ];
         let timeline = AppTimeline { groups: Vec::new(), entries: lines };
-        let found = Finding { code: "S2".into(), at_ms: 50_000, ..finding("5 records are gone") };
+        let found =
+            Finding { property: Property::Claims, at_ms: 50_000, ..finding("5 records are gone") };
         assert_eq!(words(&timeline.lines_about(&found, None)), "2 3 5");
     }
 

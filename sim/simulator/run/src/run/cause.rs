@@ -4,7 +4,7 @@ use seedlog::defect::Defect;
 use seedlog::time::{Instant, millis};
 use seedlog_cluster::scenario::Scenario;
 use seedlog_cluster::scenario::claims::ClaimKind;
-use seedlog_invariants::{Check, rule};
+use seedlog_invariants::{Check, Property, rule};
 use seedlog_world::Fault;
 
 use super::{Finding, Report};
@@ -13,7 +13,10 @@ use crate::delivery::{Reason, Statement};
 
 /// Returns whether a finding says that clients did not finish their work.
 pub(super) fn is_liveness(finding: &Finding) -> bool {
-    ["L0", Check::Unseen.code(), Check::NoHangingTransaction.code()].contains(&&*finding.code)
+    matches!(
+        finding.property,
+        Property::Progress | Property::Check(Check::Unseen | Check::NoHangingTransaction)
+    )
 }
 
 /// Explains a finding. `group_stall` is why the scenario's group cannot make progress, if known.
@@ -49,14 +52,14 @@ pub(super) fn of_invariant(
                     far; use --set conformance=false to see whether one follows";
         return Reason::new(Cause::SeedlogBug, text);
     }
-    if finding.code == "S1" {
+    if finding.property == Property::Script {
         let text = "the cluster was not in the state that the script asserts";
         return Reason::new(Cause::Assertion, text);
     }
     if is_liveness(finding) {
         return group_stall.cloned().unwrap_or_else(|| no_progress(scenario, report));
     }
-    if finding.is_of_applications() || finding.code == Check::StaleRead.code() {
+    if finding.is_of_applications() || finding.property == Property::Check(Check::StaleRead) {
         let kinds = [ClaimKind::Repeated, ClaimKind::Skipped, ClaimKind::Aborted];
         let statements = report.account.iter().filter(|statement| kinds.contains(&statement.harm));
         return match statements.max_by_key(|statement| statement.count) {
@@ -72,11 +75,10 @@ pub(super) fn of_invariant(
                    does), and some guarantees rely on the order of a connection";
         return Reason::new(Cause::NetworkDuplicate, text);
     }
-    let check = Check::ALL.iter().find(|check| check.code() == finding.code);
     let text = format!(
         "no setting or fault of the scenario allows Kafka to break its guarantee of {}, so this \
          is a bug in seedlog or in the check, not in your configuration",
-        check.map_or("correctness", |check| check.group())
+        finding.property.group()
     );
     Reason::new(Cause::SeedlogBug, text)
 }

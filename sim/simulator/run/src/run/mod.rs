@@ -52,6 +52,7 @@ use seedlog_cluster::cluster::{self, Cluster, Process, Timer, View};
 use seedlog_cluster::scenario::script::{Action, Condition, ProcessAct, Role};
 use seedlog_cluster::scenario::{Error, Scenario};
 use seedlog_conformance::Conformance;
+use seedlog_invariants::Property;
 use seedlog_world::{Fault, Lifecycle, ProcessId, Seed, Stepped, World};
 
 use crate::delivery::DeliveryReport;
@@ -74,7 +75,7 @@ pub use outstanding::RunView;
 pub use phase::{Phase, TICK};
 use processes::Shutdowns;
 pub use recording::Recording;
-pub use report::{Finding, Report, Verdict, shell_word};
+pub use report::{Bound, Finding, Report, Repro, Verdict, shell_word};
 pub use response_error::refused;
 pub use script::Script;
 pub use served::Arrival;
@@ -515,19 +516,10 @@ impl Run {
         self.ending.stop = Some(Stop::Undecided(reason));
     }
 
-    /// Ends the run with a violation of one of the
-    /// [`RUN_INVARIANTS`](seedlog_cluster::scenario::require::RUN_INVARIANTS), which no
-    /// checker covers.
-    fn violate(&mut self, code: &str, name: &str, claim: &str, detail: String) {
-        self.ending.findings.push(Finding {
-            code: code.into(),
-            name: name.into(),
-            claim: claim.into(),
-            at_ms: self.simulated_ms(),
-            event: self.world.events(),
-            subject: seedlog_invariants::Subject::from_text(&detail),
-            detail,
-        });
+    /// Ends the run with a violation that no checker reports.
+    fn violate(&mut self, property: Property, detail: String) {
+        let finding = Finding::new(property, self.simulated_ms(), self.world.events(), detail);
+        self.ending.findings.push(finding);
         self.ending.stop = Some(Stop::Violated);
     }
 }

@@ -6,10 +6,9 @@ use seedlog::ids::{CallId, NodeId};
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::time::{Duration, Instant, nanos};
 use seedlog_cluster::cluster::{Setup, Timer};
-use seedlog_cluster::scenario::InvariantName;
 use seedlog_cluster::scenario::script::{Action, Part, Role};
 use seedlog_conformance::unsettled;
-use seedlog_invariants::{Check, Checkers};
+use seedlog_invariants::{Check, Checkers, Property};
 use seedlog_world::Fault;
 use seedlog_world::value::print_duration;
 
@@ -420,11 +419,10 @@ impl Run {
         let checkers = if can_end { self.watch.checkers.as_ref() } else { None };
         match checkers.and_then(Checkers::hanging_transaction) {
             Some(open) => {
-                let check = Check::NoHangingTransaction;
                 let detail = format!("{open}; {missing}");
-                self.violate(check.code(), check.name(), check.claim(), detail);
+                self.violate(Property::Check(Check::NoHangingTransaction), detail);
             }
-            None => self.violate("L0", "Progress", PROGRESS, missing),
+            None => self.violate(Property::Progress, missing),
         }
     }
 
@@ -444,7 +442,7 @@ impl Run {
             "application {name} emits a record for {topic}-{partition} offset {offset} to topic \
              {to:?}, which does not exist, so processing can never finish"
         );
-        self.violate("L0", "Progress", PROGRESS, detail);
+        self.violate(Property::Progress, detail);
     }
 
     fn tick_drain(&mut self, until: Instant) {
@@ -498,5 +496,3 @@ impl Run {
         }
     }
 }
-
-const PROGRESS: &str = InvariantName::PROGRESS.claim;

@@ -1,25 +1,21 @@
 //! The result of a run: its verdict, and everything that is reported with it.
 
+use std::fmt::{self, Display, Formatter};
+
 pub use seedlog_catalog::text::shell_word;
-use seedlog_cluster::scenario::InvariantName;
 use serde_json::{Value, json};
 
 use seedlog::event::CoveragePoint;
 use seedlog::time::{Duration, Instant, millis};
-use seedlog_cluster::scenario::claims::ClaimKind;
-use seedlog_cluster::scenario::require::{RUN_INVARIANTS, is_counter};
+use seedlog_cluster::scenario::claims::{Claim, ClaimKind};
+use seedlog_cluster::scenario::require::is_counter;
 use seedlog_cluster::scenario::{Limit, Requirement, Scenario};
-use seedlog_invariants::{Check, Checkers, KnownIssue, Subject};
+use seedlog_invariants::{Check, Checkers, Count, Family, KnownIssue, Property, Subject};
 use seedlog_world::Fault;
 
 use super::{Ending, RunView, Stop, cause};
 use crate::cause::Cause;
 use crate::delivery::{self, DeliveryReport, Fix, Note, Percentiles, Reason, Statement, Summary};
-
-/// The start of [`Finding::claim`] for a claim or limit of the scenario.
-const CLAIM_PREFIX: &str = "the scenario claims ";
-/// The start of [`Report::repro`] for a run that `sim run` reproduces.
-const RUN_COMMAND: &str = "sim run ";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
@@ -51,52 +47,82 @@ impl Verdict {
     }
 }
 
+/// A claim or a limit of the scenario.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Bound {
+    Claim(Claim),
+    Limit(Limit),
+}
+
+impl Display for Bound {
+    /// Formats the bound in scenario syntax, such as `lost = 0`.
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Bound::Claim(claim) => claim.fmt(f),
+            Bound::Limit(Limit { name, at_most }) => write!(f, "{name} <= {at_most}"),
+        }
+    }
+}
+
 /// One violation of an invariant or claim.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    pub code: String,
-    pub name: String,
-    pub claim: String,
+    #[doc(hidden)]
+    pub property: Property,
+    /// The exceeded bound, if the property is [`Property::Claims`].
+    #[doc(hidden)]
+    pub bound: Option<Bound>,
+    /// The simulated time of the violation.
     pub at_ms: i64,
+    /// The number of the event after which the violation was detected.
     pub event: u64,
+    /// What was observed.
     pub detail: String,
     /// The processes, partitions, groups and records that the finding concerns.
+    #[doc(hidden)]
     pub subject: Subject,
 }
 
+#[doc(hidden)]
 impl Finding {
-    /// The names of the findings for a panic in the core or simulator, and for a panic in user
-    /// code.
-    pub const PANICS: [&'static str; 2] = ["Panic", "UsersPanic"];
+    /// Creates a finding that no checker reports, so that only `detail` names its subject.
+    #[must_use]
+    pub fn new(property: Property, at_ms: i64, event: u64, detail: String) -> Self {
+        let subject = Subject::from_text(&detail);
+        Finding { property, bound: None, at_ms, event, detail, subject }
+    }
+
+    /// Returns what should have held, as a sentence.
+    #[must_use]
+    pub fn claim(&self) -> String {
+        match &self.bound {
+            Some(bound) => format!("the scenario claims {bound}"),
+            None => self.property.claim().into(),
+        }
+    }
 
     /// Returns whether both findings violate the same invariant, regardless of time and place.
     #[must_use]
     pub fn is_like(&self, other: &Finding) -> bool {
-        (&self.code, &self.name, &self.claim) == (&other.code, &other.name, &other.claim)
+        self.property == other.property && self.bound == other.bound
     }
 
-    /// Returns whether the finding violates a claim of the scenario.
+    /// Returns whether the finding violates a claim or a limit of the scenario.
     #[must_use]
     pub fn is_of_claims(&self) -> bool {
-        self.code == RUN_INVARIANTS[2]
-    }
-
-    /// Returns the violated claim or limit in scenario syntax, such as `lost = 0`.
-    #[doc(hidden)]
-    pub fn scenario_claim(&self) -> Option<&str> {
-        self.claim.strip_prefix(CLAIM_PREFIX)
+        self.property == Property::Claims
     }
 
     /// Returns whether the finding violates a claim of this kind.
-    #[doc(hidden)]
+    #[must_use]
     pub fn violates(&self, kind: ClaimKind) -> bool {
-        self.is_of_claims() && self.scenario_claim().and_then(ClaimKind::of_claim) == Some(kind)
+        matches!(&self.bound, Some(Bound::Claim(claim)) if claim.harm == kind)
     }
 
     /// Returns whether a conformance check reports the finding, which need not break any guarantee.
     #[must_use]
     pub fn is_deviation(&self) -> bool {
-        self.code.starts_with('D')
+        self.property.family() == Family::Conformance
     }
 
     /// Returns the label under which reports print the finding.
@@ -109,9 +135,37 @@ impl Finding {
     /// it.
     #[must_use]
     pub fn is_of_applications(&self) -> bool {
-        self.code.starts_with(['A', 'U', 'L'])
-            || self.is_of_claims()
-            || self.name == Self::PANICS[1]
+        matches!(self.property.family(), Family::Application | Family::Ledger | Family::User)
+            || matches!(self.property, Property::Progress | Property::Claims | Property::UserPanic)
+    }
+}
+
+/// The command that reproduces a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Repro {
+    /// `sim run` with these arguments, which `sim explain` and other commands accept too.
+    Run(String),
+    /// Another command line, such as that of a replay or a user's test.
+    Other(String),
+}
+
+impl Repro {
+    /// Returns the arguments of `sim run`, if that reproduces the run.
+    #[must_use]
+    pub fn run_arguments(&self) -> Option<&str> {
+        match self {
+            Repro::Run(arguments) => Some(arguments),
+            Repro::Other(_) => None,
+        }
+    }
+}
+
+impl Display for Repro {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Repro::Run(arguments) => write!(f, "sim run {arguments}"),
+            Repro::Other(command) => f.write_str(command),
+        }
     }
 }
 
@@ -143,8 +197,8 @@ pub struct Report {
     pub faults: Vec<(String, u64)>,
     /// The number of permanent faults that were blocked because they would exceed the fault budget.
     pub held_back: u64,
-    /// The code, name, evaluation count and violation count of each check.
-    pub checks: Vec<(String, String, u64, u64)>,
+    /// How often each check was evaluated and violated. Empty if the checkers were disabled.
+    pub checks: Vec<(Check, Count)>,
     pub sometimes: Vec<(String, u64)>,
     /// The known Kafka issues that occurred, with their counts.
     pub holes: Vec<(KnownIssue, u64)>,
@@ -161,7 +215,7 @@ pub struct Report {
     /// Send latencies and end-to-end latencies.
     pub latencies: Vec<(&'static str, Percentiles)>,
     /// The command that reproduces this run.
-    pub repro: String,
+    pub repro: Repro,
     /// Whether the scenario has a script.
     pub is_scripted: bool,
 }
@@ -214,16 +268,10 @@ impl RunView<'_> {
         };
         if let Some(checkers) = &self.watch.checkers {
             report.holes.extend(checkers.holes());
-            for check in Check::ALL {
-                let count = checkers.count(*check);
-                let code = check.code().to_string();
-                let name = check.name().to_string();
-                report.checks.push((code, name, count.checked, count.violations));
-            }
+            report.checks.extend(Check::ALL.iter().map(|check| (*check, checkers.count(*check))));
             report.findings.extend(checkers.violations().iter().map(|violation| Finding {
-                code: violation.check.code().into(),
-                name: violation.check.name().into(),
-                claim: violation.check.claim().into(),
+                property: Property::Check(violation.check),
+                bound: None,
                 at_ms: millis(violation.at.since(Instant::ZERO)),
                 event: violation.event,
                 detail: violation.detail.clone(),
@@ -273,28 +321,24 @@ impl RunView<'_> {
     /// Returns the violated claims and limits of the scenario.
     fn violated_claims(&self, report: &Report) -> Vec<Finding> {
         let Scenario { claims, limits, .. } = self.view.scenario;
-        let finding = |claim: String, detail: String, at: Option<Instant>| Finding {
-            code: RUN_INVARIANTS[2].into(),
-            name: "Claims".into(),
-            claim: format!("{CLAIM_PREFIX}{claim}"),
-            at_ms: at.map_or(report.simulated_ms, |at| millis(at.since(Instant::ZERO))),
-            event: report.events,
-            subject: Subject::from_text(&detail),
-            detail,
+        let finding = |bound: Bound, detail: String, at: Option<Instant>| {
+            let at_ms = at.map_or(report.simulated_ms, |at| millis(at.since(Instant::ZERO)));
+            let finding = Finding::new(Property::Claims, at_ms, report.events, detail);
+            Finding { bound: Some(bound), ..finding }
         };
         let mut findings = Vec::new();
         for claim in claims {
             if let Some((detail, at)) = delivery::broken(claim, claims, &report.account) {
-                let mut finding = finding(claim.to_string(), detail, at);
+                let mut finding = finding(Bound::Claim(claim.clone()), detail, at);
                 finding.subject.is_loss = claim.harm == ClaimKind::Lost;
                 findings.push(finding);
             }
         }
-        for Limit { name, at_most } in limits {
+        for limit @ Limit { name, at_most } in limits {
             let count = report.count(name);
             if count > *at_most {
                 let detail = format!("{name} is {count}, but the limit is {at_most}");
-                findings.push(finding(format!("{name} <= {at_most}"), detail, None));
+                findings.push(finding(Bound::Limit(limit.clone()), detail, None));
             }
         }
         findings
@@ -307,12 +351,14 @@ impl RunView<'_> {
         if !finding.is_of_claims() {
             let reason =
                 cause::of_invariant(scenario, report, finding, summary.group_stall.as_ref());
-            return Some((finding.code.clone(), reason));
+            return Some((finding.property.code().into(), reason));
         }
         let mut claims = scenario.claims.iter();
         Some(match claims.find_map(|it| delivery::worst(it, &scenario.claims, &report.account)) {
             Some(statement) => (statement.harm.key().into(), statement.into()),
-            None => (finding.code.clone(), Reason::new(Cause::Limit, finding.detail.clone())),
+            None => {
+                (finding.property.code().into(), Reason::new(Cause::Limit, finding.detail.clone()))
+            }
         })
     }
 
@@ -349,11 +395,13 @@ impl RunView<'_> {
             if count < *at_least {
                 let mut reason =
                     format!("the scenario requires {name} >= {at_least}, but the run has {count}");
-                if let Some(InvariantName { id, claim, .. }) = InvariantName::of_counter(name) {
+                if let Some(check) = Check::of_counter(name) {
                     reason = format!(
-                        "the scenario requires {} of the invariant {id} ({claim}), but the run has \
+                        "the scenario requires {} of the invariant {} ({}), but the run has \
                          {count}",
-                        delivery::counted(*at_least, "check")
+                        delivery::counted(*at_least, "check"),
+                        check.id(),
+                        check.claim()
                     );
                 }
                 if self.watch.is_served() && !scenario.workload.automatic {
@@ -403,15 +451,14 @@ impl RunView<'_> {
     }
 
     /// Returns the command that reproduces this run.
-    #[must_use]
-    pub fn repro(&self) -> String {
+    fn repro(&self) -> Repro {
         let file = shell_word(&self.view.scenario.file);
-        let mut line = format!("{RUN_COMMAND}{file} --seed {}", self.view.world.seed().0);
+        let mut line = format!("{file} --seed {}", self.view.world.seed().0);
         for text in &self.view.scenario.overrides {
             line.push_str(" --set ");
             line.push_str(&shell_word(text));
         }
-        line
+        Repro::Run(line)
     }
 }
 
@@ -429,17 +476,11 @@ impl Report {
         kind.total(self.account.iter().filter(|it| it.harm == kind).map(|it| it.count))
     }
 
-    /// Returns the arguments of `sim run` that reproduce the run. A replay and a user's test have
-    /// other commands.
-    #[doc(hidden)]
-    pub fn run_arguments(&self) -> Option<&str> {
-        self.repro.strip_prefix(RUN_COMMAND)
-    }
-
     /// Returns the distinct codes of the violated invariants.
     #[must_use]
     pub fn broken(&self) -> Vec<String> {
-        let mut codes: Vec<String> = self.findings.iter().map(|one| one.code.clone()).collect();
+        let mut codes: Vec<String> =
+            self.findings.iter().map(|finding| finding.property.code().into()).collect();
         codes.sort_unstable();
         codes.dedup();
         codes
@@ -503,9 +544,9 @@ impl Report {
                 if let Some(point) = name.strip_prefix("sometimes.") {
                     return listed(&self.sometimes, point);
                 }
-                let code = InvariantName::of_counter(name).map_or(name, |invariant| invariant.code);
-                let mut checks = self.checks.iter();
-                checks.find(|(known, ..)| known == code).map_or(0, |(_, _, checked, _)| *checked)
+                let counted = Check::of_counter(name);
+                let found = self.checks.iter().find(|(check, _)| Some(*check) == counted);
+                found.map_or(0, |(_, count)| count.checked)
             }
         }
     }
@@ -513,14 +554,15 @@ impl Report {
     /// Returns the object that `--json` prints.
     #[must_use]
     pub fn json(&self) -> Value {
-        let checks = self.checks.iter().map(|(code, name, checked, violations)| {
-            (format!("{code} {name}"), json!({ "checked": checked, "violations": violations }))
+        let checks = self.checks.iter().map(|(check, Count { checked, violations })| {
+            let key = format!("{} {}", check.code(), check.name());
+            (key, json!({ "checked": checked, "violations": violations }))
         });
         let violations = self.findings.iter().map(|finding| {
             json!({
-                "code": finding.code,
-                "name": finding.name,
-                "claim": finding.claim,
+                "code": finding.property.code(),
+                "name": finding.property.name(),
+                "claim": finding.claim(),
                 "simulated_ms": finding.at_ms,
                 "event": finding.event,
                 "detail": finding.detail,
@@ -557,7 +599,7 @@ impl Report {
             "sometimes": Value::from_iter(self.sometimes.clone()),
             "holes": Value::from_iter(self.holes.iter().map(|(it, count)| (it.name(), *count))),
             "violations": Value::from_iter(violations),
-            "repro": self.repro,
+            "repro": self.repro.to_string(),
         })
     }
 }

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use seedlog_cluster::scenario::claims::ClaimKind;
 use seedlog_run::delivery::{counted, thousands};
 use seedlog_run::print::{self, list_row, row, unwrapped_row};
-use seedlog_run::run::{Report, Verdict};
+use seedlog_run::run::{Report, Repro, Verdict};
 use serde_json::{Value, json};
 
 use super::Session;
@@ -74,13 +74,13 @@ impl Session {
             Some(report) => Report::clone(report),
             None => self.run.report_with((findings.statements, findings.notes), &judged),
         };
-        report.repro = repro.into();
+        report.repro = Repro::Other(repro.into());
         let missed = self.rules.iter().find_map(Rule::miss_reason);
         if let (Verdict::Held, Some(reason)) = (report.verdict, missed) {
             report.verdict = Verdict::Undecided;
             report.why = reason;
         }
-        let text = self.report_text(&report);
+        let text = self.report_text(&report, repro);
         let mut json = report.json();
         json["totals"] = json!({
             "acknowledged": report.acked,
@@ -97,7 +97,7 @@ impl Session {
         SessionReport { report, text, json }
     }
 
-    fn report_text(&self, report: &Report) -> String {
+    fn report_text(&self, report: &Report, repro: &str) -> String {
         let Report { scenario, claim, events, .. } = report;
         let verdict = report.verdict.name();
         let time = print::seconds(report.simulated_ms);
@@ -137,8 +137,8 @@ impl Session {
                 &format!("{} of the cluster's invariants", counted(checks, "evaluation")),
             );
         }
-        if !report.repro.is_empty() {
-            let _ = write!(text, "\nTo replay:\n{}\n", report.repro);
+        if !repro.is_empty() {
+            let _ = write!(text, "\nTo replay:\n{repro}\n");
         }
         text
     }

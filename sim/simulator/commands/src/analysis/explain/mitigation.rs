@@ -8,20 +8,21 @@ use super::{Row, short_name};
 use crate::analysis::budget::Budget;
 use crate::analysis::progress::{bar, is_interrupted};
 use crate::analysis::verify::{Experiment, Passed, Rejection, Search, Tally};
+use crate::check::Family;
 use crate::delivery::Fix;
 use crate::run::{Finding, Recording, Report, shell_word};
 
-/// Candidates for violations that no delivery statement explains, each with the first letters of
-/// the check codes that it addresses. For other checks, it could only change the timing.
-const FALLBACK: [(&str, &str); 8] = [
-    ("producer.acks=all", "S"),
-    ("topic.min.insync.replicas=2", "SR"),
-    ("topic.unclean.leader.election.enable=false", "SR"),
-    ("producer.enable.idempotence=true", "SP"),
-    ("consumer.isolation.level=read_committed", "S"),
-    ("transaction.protocol=2", "T"),
-    ("app.0.delivery=exactly-once", "SA"),
-    ("app.0.design=atomic-apply", "L"),
+/// Candidates for violations that no delivery statement explains, each with the families of
+/// properties that it addresses. For other properties, it could only change the timing.
+const FALLBACK: [(&str, &[Family]); 8] = [
+    ("producer.acks=all", &[Family::Scenario]),
+    ("topic.min.insync.replicas=2", &[Family::Scenario, Family::Replication]),
+    ("topic.unclean.leader.election.enable=false", &[Family::Scenario, Family::Replication]),
+    ("producer.enable.idempotence=true", &[Family::Scenario, Family::Producer]),
+    ("consumer.isolation.level=read_committed", &[Family::Scenario]),
+    ("transaction.protocol=2", &[Family::Transaction]),
+    ("app.0.delivery=exactly-once", &[Family::Scenario, Family::Application]),
+    ("app.0.design=atomic-apply", &[Family::Ledger, Family::Progress]),
 ];
 /// The number of runs that must fail without a fix for its test to mean anything.
 const MIN_FAILURES: usize = 3;
@@ -127,10 +128,10 @@ fn candidates(report: &Report, finding: &Finding) -> Vec<Fix> {
         statements.sort_by_key(|it| std::cmp::Reverse(it.count));
         return statements.into_iter().flat_map(|it| it.fixes.clone()).collect();
     }
+    let family = finding.property.family();
     // A script assertion or a limit on a counter can be about any delivery problem.
-    let others = report.account.iter().filter(|_| finding.code.starts_with('S'));
-    let fallback =
-        FALLBACK.iter().filter(|(_, letters)| finding.code.starts_with(|c| letters.contains(c)));
+    let others = report.account.iter().filter(|_| family == Family::Scenario);
+    let fallback = FALLBACK.iter().filter(|(_, families)| families.contains(&family));
     let fallback = fallback.map(|(set, _)| Fix { set: vec![(*set).into()], cost: String::new() });
     report.fixes().iter().chain(others.flat_map(|it| &it.fixes)).cloned().chain(fallback).collect()
 }

@@ -180,7 +180,7 @@ pub fn explain(whole: &Recording, options: &Options) -> Result<Explained, crate:
 
 /// Names a violated property briefly: `lost = 0` or `invariant isr-complete`.
 fn short_name(finding: &Finding) -> String {
-    finding.scenario_claim().map_or_else(|| print::check_label(&finding.code), str::to_owned)
+    finding.bound.as_ref().map_or_else(|| print::check_label(finding.property), ToString::to_string)
 }
 
 /// Returns the faults of a run, each with the result of the run without it.

@@ -8,9 +8,9 @@ use seedlog_cluster::cluster::Setup;
 use serde::Serialize;
 
 use crate::analysis::execute;
+use crate::check::Family;
 use crate::run::diagram::{Fact, Kind, Replica, Row};
 use crate::run::{Diagram, Finding, Line, Moment, Report, Run, Verdict};
-use crate::scenario::InvariantName;
 use crate::scenario::script::Role;
 
 /// The maximum number of partitions whose replicas are shown.
@@ -29,9 +29,9 @@ struct TimelineLine {
 
 #[derive(Serialize)]
 struct ShownViolation {
-    id: String,
-    code: String,
-    name: String,
+    id: &'static str,
+    code: &'static str,
+    name: &'static str,
     claim: String,
     detail: String,
 }
@@ -107,9 +107,12 @@ impl RunData {
         let name = run.cluster.everybody().map(|process| run.cluster.who(process));
         let mut shown = RunData {
             verdict: verdict.name(),
-            broken: finding.cloned().map(|Finding { code, name, claim, detail, .. }| {
-                let id = InvariantName::id_of(&code).into();
-                ShownViolation { id, code, name, claim, detail }
+            broken: finding.map(|finding| ShownViolation {
+                id: finding.property.id(),
+                code: finding.property.code(),
+                name: finding.property.name(),
+                claim: finding.claim(),
+                detail: finding.detail.clone(),
             }),
             total: diagram.rows.len(),
             end: finding.and(diagram.rows.len().checked_sub(1)),
@@ -262,7 +265,7 @@ fn happened(report: &Report) -> Vec<String> {
 fn chosen(mut replicas: Vec<Replica>, finding: Option<&Finding>) -> Vec<Replica> {
     let is_named = |replica: &Replica| {
         finding.is_some_and(|it| match replica.partition == Replica::METADATA {
-            true => it.code.starts_with('K'),
+            true => it.property.family() == Family::Quorum,
             false => it.subject.has_partition(&replica.partition),
         })
     };

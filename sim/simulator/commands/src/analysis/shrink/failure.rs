@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::check::Family;
 use crate::run::{Finding, Report};
 
 /// The first violation of a run, and the kind of its cause.
@@ -28,9 +29,10 @@ impl Failure {
     }
 }
 
-/// All user-defined invariants have one code, so only the message tells their failures apart.
+/// All user-defined invariants are one property, so only the message tells their failures apart.
 fn is_same(one: &Finding, other: &Finding) -> bool {
-    one.is_like(other) && (one.code != "U1" || template(&one.detail) == template(&other.detail))
+    let is_user_defined = one.property.family() == Family::User;
+    one.is_like(other) && (!is_user_defined || template(&one.detail) == template(&other.detail))
 }
 
 /// Returns the words of a message, without quoted text and without words that have digits.

@@ -39,6 +39,7 @@ pub use self::needless::without_needless_faults;
 pub use self::recorded::replay;
 use self::variants::{Goal, RunVariant};
 use super::{execute, parallel};
+use crate::check::Property;
 use crate::delivery::{counted, thousands};
 use crate::run::{Recording, Report, Size, shell_word};
 use crate::scenario::{Error, Scenario};
@@ -106,7 +107,7 @@ pub fn smallest(whole: &Recording, failure: &Failure, effort: &Effort) -> Result
     let goal = Goal::new(&small, failure, effort);
     // Removing the steps before a script assertion makes it fail for that reason alone. Only a run
     // without the injected bug can distinguish the two cases.
-    let may_change = failure.finding.code != "S1" || goal.has_defect();
+    let may_change = failure.finding.property != Property::Script || goal.has_defect();
     let best = if may_change { hill_climb::best(&goal, &first) } else { Some(first.clone()) };
     let cut_short = effort.end();
     let best = best.or(cut_short.map(|_| first));

@@ -62,7 +62,7 @@ struct Change {
 pub fn watch(mut run: Run) -> Observations {
     let report = execute::finish(run.clone());
     let finding = report.findings.first();
-    let code = finding.map_or("", |it| &it.code);
+    let family = finding.map(|finding| finding.property.family());
     let is_named =
         |part: &Part| finding.is_some_and(|it| it.subject.has_partition(&part.to_string()));
     let mut parts = run.view().partitions();
@@ -70,7 +70,7 @@ pub fn watch(mut run: Run) -> Observations {
         parts.retain(is_named);
     }
     parts.truncate(PARTITIONS);
-    let terms = terms(&run, code, &parts);
+    let terms = terms(&run, family, &parts);
     let candidates = roles(&run, &parts);
     let mut changes = vec![Change { old: None, new: None, at: Instant::ZERO }; terms.len()];
     let mut steps = Vec::new();

@@ -1,6 +1,7 @@
 //! Script expressions that describe the cluster state. They are used to find what had just changed
 //! when a step ran.
 
+use crate::check::Family;
 use crate::run::{Evaluator, Run};
 use crate::scenario::script::condition::{self, Comparison, Condition, Number, SetOf};
 use crate::scenario::script::lex::Cursor;
@@ -41,9 +42,9 @@ impl Term {
     }
 }
 
-/// Returns the terms relevant to a violation with this code in these partitions. If several change
+/// Returns the terms relevant to a violation of this family in these partitions. If several change
 /// at once, the earlier one is more readable.
-pub fn terms(run: &Run, code: &str, parts: &[Part]) -> Vec<Term> {
+pub fn terms(run: &Run, family: Option<Family>, parts: &[Part]) -> Vec<Term> {
     let all = |role| -> Vec<String> {
         run.cluster.all(role).map(|process| run.cluster.who(process).to_string()).collect()
     };
@@ -72,7 +73,7 @@ pub fn terms(run: &Run, code: &str, parts: &[Part]) -> Vec<Term> {
     }
     for c in all(Role::Controller) {
         texts.push(format!("controller == {c}"));
-        if code.starts_with('K') {
+        if family == Some(Family::Quorum) {
             texts.push(format!("quorum_leo({c}) > quorum_hw({c})"));
         }
     }

@@ -9,9 +9,9 @@ use super::draft::{Draft, quoted, verb};
 use super::effort::Effort;
 use super::failure::Failure;
 use crate::analysis::execute;
-use crate::check::rule;
-use crate::run::{Finding, Phase, Recording, Run, Verdict};
-use crate::scenario::{InvariantName, Scenario};
+use crate::check::{Family, rule};
+use crate::run::{Phase, Recording, Run, Verdict};
+use crate::scenario::Scenario;
 use crate::world::Seed;
 
 const TYPICAL_PROCESSES: u64 = 9;
@@ -60,7 +60,7 @@ impl<'a> Goal<'a> {
         let mut run = super::recorded::replay(recording.clone());
         let report = execute::advance(&mut run, |_| true);
         // The command must fit in a one-line comment, whatever the file name contains.
-        let origin = report.repro.replace(char::is_control, " ");
+        let origin = report.repro.to_string().replace(char::is_control, " ");
         let scenario = &run.scenario;
         let claim = scenario.defects.iter().next().map_or(&*scenario.claim, |it| rule(it)).into();
         let defects: Vec<String> = scenario.defects.iter().map(|it| quoted(it.id())).collect();
@@ -83,9 +83,9 @@ impl<'a> Goal<'a> {
     pub fn text(&self, draft: &Draft, seed: u64, note: &str) -> String {
         let Goal { claim, origin, defects, failure: Failure { finding, .. }, .. } = self;
         // `violates` cannot name a panic.
-        let violates = match Finding::PANICS.contains(&&*finding.name) {
+        let violates = match finding.property.family() == Family::Panic {
             true => String::new(),
-            false => format!("violates = [{}]\n", quoted(InvariantName::id_of(&finding.code))),
+            false => format!("violates = [{}]\n", quoted(finding.property.id())),
         };
         let comments = format!("# {claim}\n# {note}\n# Shrunk from: {origin}");
         format!("{comments}\nseed = {seed}\n{defects}{violates}{}", draft.print())

@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::plan::SweepPosition;
+use crate::check::{Family, Property};
 use crate::command::cli::Tolerance;
 use crate::command::output::{Case, CommandReport, Suite};
 use crate::command::print;
@@ -45,6 +46,22 @@ struct Violation {
     detail: String,
 }
 
+impl Violation {
+    /// Returns `None` for a code that only another release has.
+    fn property(&self) -> Option<Property> {
+        Property::from_code(&self.code)
+    }
+
+    fn describe(&self) -> String {
+        let Violation { code, claim, detail } = self;
+        let violated = match self.property() {
+            Some(property) => print::labeled(claim, property),
+            None => format!("{claim} (invariant {code})"),
+        };
+        format!("{violated}; observed: {detail}")
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 struct RunNote {
     kind: String,
@@ -59,9 +76,14 @@ impl Outcome {
             "held" => Verdict::Held,
             "undecided" if self.sweep.zoo || self.is_within_tolerance => Verdict::Held,
             "undecided" => Verdict::Undecided,
-            _ if self.violations.first().is_some_and(|it| it.code == "panic") => Verdict::Panicked,
+            _ if self.violated_family() == Some(Family::Panic) => Verdict::Panicked,
             _ => Verdict::Violated,
         }
+    }
+
+    /// Returns the family of the first violation.
+    fn violated_family(&self) -> Option<Family> {
+        self.violations.first()?.property().map(Property::family)
     }
 
     pub fn fails(&self) -> bool {
@@ -71,11 +93,8 @@ impl Outcome {
     /// Describes a failed run in two lines. The second is the command that reproduces it.
     pub fn describe_failure(&self) -> String {
         let Outcome { scenario, seed, verdict, repro, .. } = self;
-        let describe = |Violation { code, claim, detail }: &Violation| {
-            format!("{}; observed: {detail}", print::labeled(claim, code))
-        };
-        let text = self.violations.first().map_or_else(|| self.reason.clone(), describe);
-        let is_deviation = self.violations.first().is_some_and(|it| it.code.starts_with('D'));
+        let text = self.violations.first().map_or_else(|| self.reason.clone(), Violation::describe);
+        let is_deviation = self.violated_family() == Some(Family::Conformance);
         let verdict = if is_deviation { "deviates from the reference model" } else { verdict };
         format!("{scenario} seed {seed}: {verdict}: {text}\n{repro}\n")
     }

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use seedlog::event::CoveragePoint;
 use serde::Deserialize;
 
+use crate::check::Check;
 use crate::command::print;
 use crate::run::Report;
 
@@ -27,8 +28,7 @@ struct CheckCount {
 #[derive(Default)]
 pub struct Totals {
     faults: BTreeMap<String, u64>,
-    /// Keyed by the code of the check.
-    checks: BTreeMap<String, u64>,
+    checks: BTreeMap<Check, u64>,
     /// The number of runs that reached each coverage point.
     coverage: BTreeMap<String, u64>,
 }
@@ -45,16 +45,20 @@ impl Totals {
     }
 
     pub fn add(&mut self, run: Counts) {
-        let code = |key: &str| key.split(' ').next().unwrap_or_default().to_owned();
+        let checks = run.checks.iter().filter_map(|(key, count)| {
+            let (code, _) = key.split_once(' ')?;
+            Some((*Check::ALL.iter().find(|check| check.code() == code)?, count.checked))
+        });
         add(&mut self.faults, run.faults);
-        add(&mut self.checks, run.checks.iter().map(|(key, count)| (code(key), count.checked)));
+        add(&mut self.checks, checks);
         add(&mut self.coverage, run.sometimes.into_keys().map(|name| (name, 1)));
     }
 
     /// Formats the faults and the checked properties. `verbose` adds the count of each check by its
     /// code, and the coverage points.
     pub fn print(&self, verbose: bool) -> String {
-        let checks = Vec::from_iter(self.checks.clone());
+        let mut checks = Vec::from_iter(self.checks.clone());
+        checks.sort_by_key(|(check, _)| check.code());
         let faults = if verbose { print::all_faults } else { print::faults };
         let text = faults(&Vec::from_iter(self.faults.clone())) + &print::checked(&checks);
         if verbose { text + &print::checks_by_code(&checks) + &self.coverage() } else { text }
@@ -77,7 +81,7 @@ impl Totals {
     }
 }
 
-fn add(totals: &mut BTreeMap<String, u64>, counts: impl IntoIterator<Item = (String, u64)>) {
+fn add<K: Ord>(totals: &mut BTreeMap<K, u64>, counts: impl IntoIterator<Item = (K, u64)>) {
     for (name, count) in counts {
         let total = totals.entry(name).or_default();
         *total = total.saturating_add(count);

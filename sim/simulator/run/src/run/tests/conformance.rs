@@ -16,9 +16,9 @@ fn load(name: &str, set: &[&str]) -> Arc<Scenario> {
     Arc::new(Scenario::load(file.as_ref(), &set).unwrap_or_else(|error| panic!("{error}")))
 }
 
-fn broken(mut run: Run) -> Option<String> {
+fn broken(mut run: Run) -> Option<&'static str> {
     run.finish_all();
-    run.report().findings.first().map(|finding| finding.code.clone())
+    run.report().findings.first().map(|finding| finding.property.code())
 }
 
 #[test]
@@ -31,7 +31,7 @@ fn a_bug_fails_a_conformance_check_before_it_does_harm() {
         ("alter-partition-no-cas", "D8"),
     ] {
         let run = |set| Run::new(&load(&format!("zoo/{bug}"), set), 1, true);
-        assert_eq!(broken(run(&[])).as_deref(), Some(rule), "{bug}");
+        assert_eq!(broken(run(&[])), Some(rule), "{bug}");
         assert_eq!(broken(run(&["defects=none"])), None, "{bug}");
     }
 }
@@ -59,7 +59,7 @@ fn a_process_that_ignores_a_setting_fails_a_conformance_check() {
             change(run.watch.conformance.as_mut()?.scenario_mut());
             broken(run)
         });
-        assert_eq!(first.as_deref(), Some(rule));
+        assert_eq!(first, Some(rule));
     }
 }
 
@@ -70,5 +70,5 @@ fn a_member_that_never_pauses_between_heartbeats_is_a_flood() {
         "consumer.group.protocol=classic",
         "network.delay=100us",
     ];
-    assert_eq!(broken(Run::new(&load("swarm_groups", &set), 1, true)).as_deref(), Some("D2"));
+    assert_eq!(broken(Run::new(&load("swarm_groups", &set), 1, true)), Some("D2"));
 }

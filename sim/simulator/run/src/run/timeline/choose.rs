@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog::collections::{CollectTree as _, CompactSort as _};
-use seedlog_invariants::Subject;
+use seedlog_invariants::{Family, Subject};
 
 use super::description::{Detail, Entity, Weight};
 use super::join::{Joined, join};
@@ -16,8 +16,8 @@ use crate::run::line::{Line, mentions};
 /// What a timeline has to explain.
 #[derive(Clone, Copy, Default)]
 pub struct Query<'a> {
-    /// The code of the finding. Empty if there is no finding.
-    pub code: &'a str,
+    /// The family of the violated property, if there is a finding.
+    pub family: Option<Family>,
     /// The subject of the finding, if there is one.
     pub subject: Option<&'a Subject>,
     /// When the damage occurred, if that was before the end of the run.
@@ -45,7 +45,7 @@ impl<'a> Query<'a> {
     #[must_use]
     pub fn of(finding: Option<&'a Finding>) -> Self {
         finding.map_or(Query { at_ms: Some(0), ..Query::default() }, |finding| Query {
-            code: &finding.code,
+            family: Some(finding.property.family()),
             subject: Some(&finding.subject),
             at_ms: finding.is_of_claims().then_some(finding.at_ms),
             ..Query::default()
@@ -64,20 +64,6 @@ const STEP: i64 = 16;
 const REQUIRED_SCORE: i64 = 100 * STEP;
 
 impl Timeline {
-    /// Returns at most `max` lines that led to a finding with this code and free-form message.
-    /// `named` replaces IDs with names.
-    #[must_use]
-    pub fn lines_about(
-        &self,
-        (code, detail): (&str, &str),
-        max: usize,
-        named: impl Fn(String) -> String,
-    ) -> Vec<String> {
-        let subject = Subject::from_text(detail);
-        let query = Query { code, subject: Some(&subject), ..Query::default() };
-        self.select(&query, max, &named).iter().map(Line::print).collect()
-    }
-
     /// Returns one line for each action of a process. IDs are not replaced by names.
     pub fn lines(&self) -> impl Iterator<Item = &Line> {
         self.entries.iter().filter(|entry| entry.process.is_some()).map(|entry| &entry.line)

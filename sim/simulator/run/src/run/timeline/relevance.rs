@@ -4,6 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog::collections::CollectTree as _;
+use seedlog_invariants::Family::{
+    self, Application, Group, History, Ledger, Panic, Producer, Progress, Quorum, Replication,
+    Scenario, Transaction, User,
+};
 use seedlog_world::ProcessId;
 
 use super::choose::Query;
@@ -28,7 +32,7 @@ impl Timeline {
     ) -> Vec<(Entry, Relevance)> {
         let past = self.causal_past(query);
         let is_past = |entry: &Entry| {
-            let is_end = entry.entity == Entity::Everything || query.code.is_empty();
+            let is_end = entry.entity == Entity::Everything || query.family.is_none();
             is_end || entry.process.is_none_or(|it| past.get(&it) >= Some(&entry.line.at))
         };
         let entities: BTreeSet<&Entity> =
@@ -43,14 +47,14 @@ impl Timeline {
             let mut entry = Entry { entity, ..entry.clone() };
             // Only some invariants concern producer IDs, epochs and sequence numbers.
             if let Some(Detail::Producer(numbers)) = &entry.detail
-                && !scope.is("PTJ")
+                && !scope.is(&[Producer, Transaction, History])
             {
                 entry.line.what = entry.line.what.replacen(numbers, "", 1);
             }
             entry.line.what = named(entry.line.what);
             // Transactions and groups also commit, so use an unambiguous term for logs.
             if let Shape::FollowUp(verb @ Verb::Committed, _) = &mut entry.shape
-                && scope.is("TJGALU")
+                && scope.is(&[Transaction, History, Group, Application, Ledger, Progress, User])
             {
                 *verb = Verb::HighWatermarkRaised;
             }
@@ -63,7 +67,7 @@ impl Timeline {
     fn since_boot(&self, query: &Query<'_>) -> impl Iterator<Item = &Entry> {
         let (boot, served) = self.entries.split_at(self.booted);
         // Metadata that was written during startup may be what is lost later.
-        let shows_quorum = query.code.starts_with('K');
+        let shows_quorum = query.family == Some(Quorum);
         let mut known = BTreeSet::new();
         let current = boot.iter().rev().filter(|entry| match entry.entity == Entity::Quorum {
             true => shows_quorum || entry.weight == Weight::Anomaly,
@@ -119,8 +123,6 @@ impl Entity {
 
 /// The part of a run that a finding concerns.
 struct Scope<'a> {
-    /// The first letter of the finding's code. `None` if there is no finding.
-    family: Option<char>,
     /// The subject's partitions and groups. An empty set matches all.
     partitions: BTreeSet<&'a str>,
     groups: BTreeSet<&'a str>,
@@ -141,7 +143,7 @@ impl<'a> Scope<'a> {
             if let Entity::Records(part) | Entity::Replicas(part) = entity {
                 // Without a finding, one partition serves as an example of the faults' effects.
                 let is_sample =
-                    query.code.is_empty() && partitions.is_empty() && !part.starts_with("__");
+                    query.family.is_none() && partitions.is_empty() && !part.starts_with("__");
                 let is_named = query.concerns(|it| it.has_partition(part));
                 if is_sample || is_named {
                     partitions.insert(&**part);
@@ -152,11 +154,12 @@ impl<'a> Scope<'a> {
                 groups.insert(&**group);
             }
         }
-        Scope { family: query.code.chars().next(), partitions, groups, shards, query: *query }
+        Scope { partitions, groups, shards, query: *query }
     }
 
-    fn is(&self, families: &str) -> bool {
-        self.family.is_some_and(|family| families.contains(family))
+    /// Returns whether there is a finding, and it is of one of these families.
+    fn is(&self, families: &[Family]) -> bool {
+        self.query.family.is_some_and(|family| families.contains(&family))
     }
 
     fn relevance_of(&self, entity: &Entity, entry: &Entry) -> Option<Relevance> {
@@ -165,7 +168,7 @@ impl<'a> Scope<'a> {
         };
         let is_of_records = matches!(entity, Entity::Records(_));
         let is_named = self.partitions.contains(&**part);
-        if part.starts_with("__") && !(is_named && self.is("R")) {
+        if part.starts_with("__") && !(is_named && self.is(&[Replication])) {
             // Coordinator writes have their own entries, and the first leader is not informative.
             let mut kept = self.shards.iter().filter(|(_, shard)| *shard == part);
             let is_relevant =
@@ -175,32 +178,48 @@ impl<'a> Scope<'a> {
             return (is_relevant && is_news).then_some(Relevance::Background);
         }
         let names_other =
-            self.partitions.iter().any(|part| !part.starts_with("__")) || self.is("R");
-        if self.is("K") || (!is_named && names_other) || (self.family.is_none() && is_of_records) {
+            self.partitions.iter().any(|part| !part.starts_with("__")) || self.is(&[Replication]);
+        if self.is(&[Quorum])
+            || (!is_named && names_other)
+            || (self.query.family.is_none() && is_of_records)
+        {
             return None;
         }
-        let families = if is_of_records { "RPJSTA" } else { "RPJSL" };
-        let is_subject = is_named && (self.is(families) || self.family.is_none());
+        let families: &[Family] = if is_of_records {
+            &[Replication, Producer, History, Scenario, Transaction, Application]
+        } else {
+            &[Replication, Producer, History, Scenario, Ledger, Progress]
+        };
+        let is_subject = is_named && (self.is(families) || self.query.family.is_none());
         Some(if is_subject { Relevance::Subject } else { Relevance::Background })
     }
 
     fn beside_partitions(&self, entity: &Entity) -> Option<Relevance> {
         let (is_subject, is_background) = match entity {
             Entity::Everything => (true, true),
-            Entity::Brokers => (self.is("R") && self.groups.is_empty(), self.is("KPJSp")),
-            Entity::Quorum => (self.is("K") || self.query.concerns(|it| it.is_quorum), false),
+            Entity::Brokers => (
+                self.is(&[Replication]) && self.groups.is_empty(),
+                self.is(&[Quorum, Producer, History, Scenario, Panic]),
+            ),
+            Entity::Quorum => (self.is(&[Quorum]) || self.query.concerns(|it| it.is_quorum), false),
             Entity::Group(group) if !self.groups.is_empty() => {
                 (self.groups.contains(&**group), false)
             }
-            Entity::Group(_) => (self.is("GA"), !self.is("RKPT")),
-            Entity::Transaction(_) => (self.is("TAL"), self.is("PJGUSp")),
+            Entity::Group(_) => (
+                self.is(&[Group, Application]),
+                !self.is(&[Replication, Quorum, Producer, Transaction]),
+            ),
+            Entity::Transaction(_) => (
+                self.is(&[Transaction, Application, Ledger, Progress]),
+                self.is(&[Producer, History, Group, User, Scenario, Panic]),
+            ),
             Entity::Served(part) => (
-                self.is("TJ")
+                self.is(&[Transaction, History])
                     && self.partitions.contains(&**part)
                     && self.query.concerns(|it| it.is_read),
                 false,
             ),
-            Entity::Store => (self.is("L"), self.is("AU")),
+            Entity::Store => (self.is(&[Ledger, Progress]), self.is(&[Application, User])),
             Entity::Records(_) | Entity::Replicas(_) => (false, false),
         };
         is_subject.then_some(Relevance::Subject).or(is_background.then_some(Relevance::Background))
