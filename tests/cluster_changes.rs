@@ -22,10 +22,10 @@ fn run(text: &str, overrides: &[String], seed: u64) -> Report {
 /// Asserts that a harm has this cause, and that the first fix prevents it.
 fn assert_explained_and_fixed(text: &str, kind: ClaimKind, cause: &str) {
     let report = run(text, &[], 1);
-    let statement = report.account.iter().find(|it| it.harm == kind && it.cause == cause);
-    let statement = statement.unwrap_or_else(|| panic!("{:?}", report.account));
+    let statement = report.statements.iter().find(|it| it.kind == kind && it.cause == cause);
+    let statement = statement.unwrap_or_else(|| panic!("{:?}", report.statements));
     let fixed = run(text, &statement.fixes[0].set, 1);
-    assert!(fixed.account.iter().all(|it| it.harm != kind), "{:?}", fixed.account);
+    assert!(fixed.statements.iter().all(|it| it.kind != kind), "{:?}", fixed.statements);
 }
 
 #[test]
@@ -138,9 +138,9 @@ fn a_backlog_behind_a_quota_is_neither_lost_nor_a_lack_of_progress() {
     ] {
         let set: Vec<String> = set.iter().map(ToString::to_string).collect();
         let report = run("[phases]\nsafety = \"4s\"", &set, 1);
-        assert!(report.account.iter().all(|it| it.cause == "quota"), "{:?}", report.account);
+        assert!(report.statements.iter().all(|it| it.cause == "quota"), "{:?}", report.statements);
         let is_noted = report.notes.iter().any(|note| note.kind == "quota");
-        assert!(is_noted || !report.account.is_empty(), "{set:?}");
+        assert!(is_noted || !report.statements.is_empty(), "{set:?}");
     }
 }
 

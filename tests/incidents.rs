@@ -17,17 +17,17 @@ const INCIDENTS: [(&str, ClaimKind, &str); 15] = [
     ("committed_in_queue", ClaimKind::Skipped, "committed before they were processed"),
     ("expired_offsets", ClaimKind::Skipped, "offsets.retention.minutes=1"),
     ("handed_over", ClaimKind::Skipped, "enable.auto.commit=true"),
-    ("long_work", ClaimKind::Repeated, "sends heartbeats only between polls"),
-    ("new_member", ClaimKind::Repeated, "a rebalance revoked partitions from"),
+    ("long_work", ClaimKind::Reprocessed, "sends heartbeats only between polls"),
+    ("new_member", ClaimKind::Reprocessed, "a rebalance revoked partitions from"),
     ("new_partitions", ClaimKind::Skipped, "metadata.max.age.ms=600000"),
     ("open_transaction", ClaimKind::Blocked, "the transaction of p1 had been open"),
     ("overtaken_retries", ClaimKind::Reordered, "max.in.flight.requests.per.connection"),
     ("parallel_work", ClaimKind::Skipped, "commit the highest finished offset"),
     ("planned_election", ClaimKind::Lost, "acks=1"),
-    ("restarted_numbers", ClaimKind::Doubled, "producer.sequence.restart=all"),
+    ("restarted_numbers", ClaimKind::Duplicated, "producer.sequence.restart=all"),
     ("shared_transactional_id", ClaimKind::Fenced, "share the transactional.id"),
-    ("short_rebalance", ClaimKind::Repeated, "max.poll.interval.ms=20000"),
-    ("slow_network", ClaimKind::Doubled, "enable.idempotence=false"),
+    ("short_rebalance", ClaimKind::Reprocessed, "max.poll.interval.ms=20000"),
+    ("slow_network", ClaimKind::Duplicated, "enable.idempotence=false"),
     ("unreplicated_offsets", ClaimKind::Blocked, "the group's coordinator"),
 ];
 
@@ -53,8 +53,8 @@ fn every_incident_is_reported_with_its_cause() {
         let report = run(name, &[]);
         assert_eq!(report.verdict, Verdict::Violated, "{name}: {}", report.why);
         assert_eq!(report.broken(), ["S2"], "{name}: {:?}", report.findings);
-        let mut statements = report.account.iter().filter(|statement| statement.harm == kind);
-        assert!(statements.any(|it| it.why.contains(cause)), "{name}: {:?}", report.account);
+        let mut statements = report.statements.iter().filter(|statement| statement.kind == kind);
+        assert!(statements.any(|it| it.why.contains(cause)), "{name}: {:?}", report.statements);
         assert!(report.findings[0].claim().contains(kind.key()), "{name}: {:?}", report.findings);
     }
 }
@@ -64,11 +64,11 @@ fn every_incident_is_prevented_by_its_mitigation() {
     for (name, kind, _) in INCIDENTS {
         let report = run(name, &[mitigation(name)]);
         assert_eq!(report.verdict, Verdict::Held, "{name}: {} {:?}", report.why, report.findings);
-        let statements = report.account.iter().filter(|statement| statement.harm == kind);
+        let statements = report.statements.iter().filter(|statement| statement.kind == kind);
         assert!(
             kind == ClaimKind::Blocked || statements.count() == 0,
             "{name}: {:?}",
-            report.account
+            report.statements
         );
     }
 }

@@ -34,7 +34,7 @@ fn each_known_issue_is_reproduced_by_its_scenario() {
         let text = text(name);
         let report = run(&text, &[]);
         assert_eq!(report.verdict, Verdict::Violated, "{name}: {}", report.why);
-        assert_eq!(report.holes.first().map(|(found, _)| *found), Some(issue));
+        assert_eq!(report.known_issues.first().map(|(found, _)| *found), Some(issue));
         let first = report.findings[0].property.code();
         assert!(text.contains(&format!("violates = [\"{first}\"]")), "{name}: {first}");
     }
@@ -48,7 +48,7 @@ fn without_violates_a_known_issue_is_counted_and_the_run_holds() {
         let text: Vec<&str> = text.lines().filter(|line| !expects(line)).collect();
         let report = run(&text.join("\n"), &[]);
         assert_eq!(report.verdict, Verdict::Held, "{name}: {:?}", report.findings.first());
-        assert_eq!(report.holes, [(issue, 1)]);
+        assert_eq!(report.known_issues, [(issue, 1)]);
         assert_eq!(report.json()["holes"][issue.name()], 1);
     }
 }
@@ -59,7 +59,7 @@ fn the_marker_of_a_replaced_coordinator_is_a_late_marker() {
     let text = include_str!("../scenarios/swarm_expiry.toml");
     let report = run(text, &["seed=181727511584814".into(), "aim=true".into()]);
     assert_eq!(report.verdict, Verdict::Held, "{:?}", report.findings.first());
-    assert_eq!(report.holes, [(KnownIssue::LateMarker, 1)]);
+    assert_eq!(report.known_issues, [(KnownIssue::LateMarker, 1)]);
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn two_known_issues_are_prevented_by_a_setting() {
     ] {
         let report = run(&text(issue.name()), &[setting.into(), "violates=[]".into()]);
         assert_eq!(report.verdict, Verdict::Held, "{issue:?}: {:?}", report.findings.first());
-        assert_eq!(report.holes, []);
+        assert_eq!(report.known_issues, []);
     }
 }
 
@@ -88,5 +88,5 @@ fn transaction_protocol_2_rejects_late_offset_commits() {
     let overrides = ["transaction.protocol=2".into(), "violates=[]".into()];
     let report = run(&text("late-commit-of-transaction"), &overrides);
     assert_eq!(report.verdict, Verdict::Held, "{:?}", report.findings.first());
-    assert_eq!(report.holes, []);
+    assert_eq!(report.known_issues, []);
 }

@@ -66,7 +66,7 @@ impl Plan<'_> {
         let warnings = base.notes.warnings.iter().cloned();
         notes.warnings.extend(warnings.map(|warning| self.deployment.locate(topic, warning)));
 
-        let claims_have_names = base.claims.iter().any(|claim| claim.whose != Scope::Everybodys);
+        let claims_have_names = base.claims.iter().any(|claim| claim.scope != Scope::All);
         let mut shown = Names::in_settings(&settings);
         if !claims_have_names {
             shown = shown.known_to(self.deployment);
@@ -86,7 +86,7 @@ impl Plan<'_> {
             unread.topic.as_ref().is_none_or(|name| name.is_empty() || self.topics.contains(name))
         });
         let unread = unread.cloned().collect();
-        let kinds = risks.iter().map(|risk| risk.statement.harm);
+        let kinds = risks.iter().map(|risk| risk.statement.kind);
         let guessed = kinds.filter(|kind| self.deployment.guess_decides(topic, *kind)).collect();
         self.topics[0] = shown.topic;
         Ok(Analysis {

@@ -44,16 +44,16 @@ pub const fn effect(kind: ClaimKind) -> &'static str {
         ClaimKind::Unflushed => "buffered records are never sent",
         ClaimKind::Failed => "sends fail",
         ClaimKind::Aborted => "aborted records are processed",
-        ClaimKind::Doubled => "records are written twice",
+        ClaimKind::Duplicated => "records are written twice",
         ClaimKind::Reordered | ClaimKind::Misordered => "records arrive out of order",
         ClaimKind::Fenced => "clients with one ID stop each other",
-        ClaimKind::Repeated => "records are processed twice",
+        ClaimKind::Reprocessed => "records are processed twice",
         ClaimKind::Blocked => "clients stall",
     }
 }
 
 pub fn without_fix(kind: ClaimKind) -> &'static str {
-    match kind == ClaimKind::Repeated {
+    match kind == ClaimKind::Reprocessed {
         true => {
             "no setting that was tried prevents this; processing must tolerate repeated records"
         }

@@ -70,11 +70,12 @@ impl Clients<'_> {
     /// Returns whether idempotence would risk a loss for a benefit that no claim asks for.
     pub fn avoids_idempotence(self) -> bool {
         let claims = self.0.get("claims").and_then(toml::Value::as_table);
-        let needs_it = [ClaimKind::Doubled, ClaimKind::Reordered, ClaimKind::Misordered];
+        let needs_it = [ClaimKind::Duplicated, ClaimKind::Reordered, ClaimKind::Misordered];
         let mut keys = claims.into_iter().flat_map(toml::Table::keys);
         self.of(Section::Producer) == Client::KafkaJs
-            && !keys
-                .any(|key| needs_it.iter().any(|kind| [kind.key(), kind.name()].contains(&&**key)))
+            && !keys.any(|key| {
+                needs_it.iter().any(|kind| [kind.key(), kind.json_key()].contains(&&**key))
+            })
     }
 
     /// Returns a fix for these clients that avoids their known issues, or `None` if there is none.

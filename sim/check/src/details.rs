@@ -22,7 +22,7 @@ use seedlog_world::value::print_duration;
 /// The columns of the table between the failure and its longest stall.
 const COLUMNS: [(&str, &[ClaimKind]); 3] = [
     ("loss", &[ClaimKind::Lost, ClaimKind::Skipped, ClaimKind::Unflushed, ClaimKind::Failed]),
-    ("duplicates", &[ClaimKind::Doubled, ClaimKind::Repeated, ClaimKind::Aborted]),
+    ("duplicates", &[ClaimKind::Duplicated, ClaimKind::Reprocessed, ClaimKind::Aborted]),
     ("reordering", &[ClaimKind::Reordered, ClaimKind::Misordered]),
 ];
 
@@ -163,7 +163,7 @@ impl Summary<'_> {
         let run = risk.seen[0];
         let failure = analysis.rows[run.row].failure;
         let mut rows = vec![
-            (risk.statement.harm.key(), risk.statement.what.clone()),
+            (risk.statement.kind.key(), risk.statement.what.clone()),
             ("when", format!("{} ({}, seed {})", failure.description, failure.name, run.seed)),
         ];
         let others: Vec<&str> =

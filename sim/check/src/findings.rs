@@ -226,7 +226,7 @@ impl<'a> Problem<'a> {
             Basis::Uncertain(Doubt::NoClient(_)) if risk.fix.is_none() => return None,
             Basis::Uncertain(doubt) => Some(doubt),
         };
-        let mut claims = analysis.claims.iter().filter(|claim| claim.harm == risk.statement.harm);
+        let mut claims = analysis.claims.iter().filter(|claim| claim.kind == risk.statement.kind);
         let exceeds_claim = claims.any(|claim| {
             let mut rows = risk.seen.iter().map(|run| &analysis.rows[run.row]);
             rows.any(|row| row.violation(claim, &analysis.claims).is_some())
@@ -234,7 +234,7 @@ impl<'a> Problem<'a> {
         let level = match exceeds_claim {
             true if doubt.is_none() => Level::Error,
             true => Level::Undecided,
-            false if risk.fix.is_none() && risk.statement.harm == ClaimKind::Repeated => {
+            false if risk.fix.is_none() && risk.statement.kind == ClaimKind::Reprocessed => {
                 Level::Note
             }
             false => Level::Warning,
@@ -260,7 +260,7 @@ fn of_risks(summary: &Summary<'_>, analysis: &Analysis) -> Vec<Finding> {
         let first = problems.remove(0);
         let mut finding = of_problem(summary, analysis, &first);
         let others = problems.extract_if(.., |other| other.is_covered_by(&first));
-        finding.kinds.extend(others.map(|other| other.risk.statement.harm));
+        finding.kinds.extend(others.map(|other| other.risk.statement.kind));
         finding.kinds.dedup();
         findings.push(finding);
     }
@@ -269,7 +269,7 @@ fn of_risks(summary: &Summary<'_>, analysis: &Analysis) -> Vec<Finding> {
 
 fn of_problem(summary: &Summary<'_>, analysis: &Analysis, problem: &Problem<'_>) -> Finding {
     let risk = problem.risk;
-    let kind = risk.statement.harm;
+    let kind = risk.statement.kind;
     let mut explanation = vec![
         ("when", analysis.rows[risk.seen[0].row].failure.description.into()),
         ("cause", causes::text(risk.statement.cause).into()),
@@ -419,7 +419,7 @@ fn of_unread(
     let mut finding =
         Finding::new(level, unread_rule(unread.kind), message(&unread.warning), place);
     if level != Level::Note {
-        let claims = Vec::from_iter(outcome.claims.iter().map(|claim| claim.harm));
+        let claims = Vec::from_iter(outcome.claims.iter().map(|claim| claim.kind));
         finding.occurrences[0].question = outcome.assumptions.question(unread, &claims);
     }
     finding.occurrences[0].changes.extend(unread.fix.clone());
@@ -434,7 +434,7 @@ fn of_unread(
         let unused = option("--assume", &format!("{}:no-effect", place.file));
         finding = finding.with_help(&format!("if production does not use these topics: {unused}"));
     }
-    finding.with_help(&unread.warning.cure)
+    finding.with_help(&unread.warning.fix)
 }
 
 fn of_unreadable(outcome: &Outcome<'_>, file: &Unreadable<'_>) -> Vec<Finding> {
@@ -444,11 +444,11 @@ fn of_unreadable(outcome: &Outcome<'_>, file: &Unreadable<'_>) -> Vec<Finding> {
         let exclusion = file.place.as_ref().filter(|_| level == Level::Undecided).map(|place| {
             format!("if production does not use the file: {}", option("--exclude", &place.file))
         });
-        return vec![finding.with_help(&file.error.cure).with_help(&exclusion.unwrap_or_default())];
+        return vec![finding.with_help(&file.error.fix).with_help(&exclusion.unwrap_or_default())];
     }
     let open = file.unread.iter().filter(|unread| !is_ignored(&outcome.args.ignore_key, unread));
     let findings = open.map(|unread| {
-        let matters = outcome.claims.iter().any(|claim| unread.affects(claim.harm));
+        let matters = outcome.claims.iter().any(|claim| unread.affects(claim.kind));
         of_unread(outcome, unread, matters, file.place.clone())
     });
     findings.collect()

@@ -126,7 +126,7 @@ fn problem(analysis: &Analysis, risk: &Risk) -> Value {
         })
     });
     json!({
-        "kind": risk.statement.harm.key(),
+        "kind": risk.statement.kind.key(),
         "cause": risk.statement.cause,
         "what": risk.statement.what,
         "why": risk.statement.why,

@@ -28,7 +28,7 @@ pub struct Unreadable<'a> {
 impl Unreadable<'_> {
     fn affects(&self, claim: &Claim, args: &CheckArgs) -> bool {
         let mut open = self.unread.iter().filter(|unread| !is_ignored(&args.ignore_key, unread));
-        self.unread.is_empty() || open.any(|unread| unread.affects(claim.harm))
+        self.unread.is_empty() || open.any(|unread| unread.affects(claim.kind))
     }
 }
 

@@ -44,7 +44,7 @@ fn describe(Variant { profile, variables, servers, .. }: &Variant) -> String {
 fn problems(checked: &Checked<'_>) -> Vec<ClaimKind> {
     let analyses = checked.results.iter().flatten().flat_map(|summary| &summary.analyses);
     let risks = analyses.flat_map(|analysis| &analysis.risks);
-    let kinds = Vec::from_iter(risks.map(|risk| risk.statement.harm));
+    let kinds = Vec::from_iter(risks.map(|risk| risk.statement.kind));
     SEVERITY.into_iter().filter(|kind| kinds.contains(kind)).collect()
 }
 

@@ -89,7 +89,7 @@ impl SideEffects {
 fn amount(reports: &[Report], kind: ClaimKind) -> u64 {
     let of = |report: &Report| match kind == ClaimKind::Blocked {
         true => report.longest_stall_ms(),
-        false => report.account.iter().filter(|it| it.harm == kind).map(|it| it.count).sum(),
+        false => report.statements.iter().filter(|it| it.kind == kind).map(|it| it.count).sum(),
     };
     reports.iter().map(of).max().unwrap_or(0)
 }
@@ -147,7 +147,7 @@ impl Trials<'_> {
         let mut rows = self.run(&self.rows, &[], 1..self.seeds + 1)?;
         for (row, persistent) in rows.iter_mut().zip(&self.persistent) {
             let is_wiped = row.text != persistent.text;
-            for statement in row.reports.iter_mut().flat_map(|report| &mut report.account) {
+            for statement in row.reports.iter_mut().flat_map(|report| &mut report.statements) {
                 self.editor.clients.reword(statement);
                 if is_wiped {
                     self.attribute_to_storage(statement, persistent)?;
@@ -160,7 +160,7 @@ impl Trials<'_> {
 
     /// Makes the storage the cause of a problem that the failure lacks with persistent storage.
     fn attribute_to_storage(&self, statement: &mut Statement, persistent: &Row) -> Option<()> {
-        let kind = statement.harm;
+        let kind = statement.kind;
         if kind != ClaimKind::Blocked
             && self.run_one(persistent, &[], self.all_seeds())?.worst(kind) == 0
         {
@@ -203,17 +203,18 @@ impl Trials<'_> {
     /// Returns whether a side effect violates a claim, or is a new loss or outage.
     fn is_serious(&self, effect: &Statement) -> bool {
         use ClaimKind::{Blocked, Failed, Lost, Skipped, Unflushed};
-        let kind = effect.harm;
-        let mut known = self.rows.iter().flat_map(|row| &row.reports).flat_map(|run| &run.account);
-        self.base.claims.iter().any(|claim| claim.harm == kind)
+        let kind = effect.kind;
+        let mut known =
+            self.rows.iter().flat_map(|row| &row.reports).flat_map(|run| &run.statements);
+        self.base.claims.iter().any(|claim| claim.kind == kind)
             || matches!(kind, Lost | Skipped | Unflushed | Blocked)
             || kind == Failed
-                && !known.any(|other| other.harm == kind && other.cause == effect.cause)
+                && !known.any(|other| other.kind == kind && other.cause == effect.cause)
     }
 
     /// Verifies persistent storage as the fix, if the storage is the cause.
     fn persistent_storage(&self, risk: &Risk) -> Option<VerifiedFix> {
-        let Statement { harm: kind, cause, .. } = risk.statement;
+        let Statement { kind, cause, .. } = risk.statement;
         let change = self
             .editor
             .deployment
@@ -259,8 +260,8 @@ impl Trials<'_> {
                         format!("{} {} instead of {}", thousands(new), kind.key(), thousands(old))
                     }
                 });
-                let mut all = with.reports.iter().flat_map(|report| &report.account);
-                let risk = all.find(|it| it.harm == kind && with.is_risk(it, &self.base.claims));
+                let mut all = with.reports.iter().flat_map(|report| &report.statements);
+                let risk = all.find(|it| it.kind == kind && with.is_risk(it, &self.base.claims));
                 effects.risks.extend(risk.map(|it| (rank, it.clone())));
             }
             if !texts.is_empty() {
@@ -286,7 +287,7 @@ impl Trials<'_> {
     /// Returns a fix that works for every failure in which the risk was seen. Begins with
     /// `start`, and passes over candidates that have only keys of `avoided`.
     fn verify(&self, risk: &Risk, start: Option<&Fix>, avoided: &[String]) -> Option<Verified> {
-        let kind = risk.statement.harm;
+        let kind = risk.statement.kind;
         let claims = &self.base.claims;
         let is_new = |set: &String| avoided.iter().all(|it| key(it) != key(set));
         let mut all: Vec<Verified> = Vec::new();
@@ -301,10 +302,10 @@ impl Trials<'_> {
             let new_losses: Vec<_> =
                 new_losses.into_iter().filter(|it| row.worst(*it) == 0).collect();
             let counts = |it: &&Statement| {
-                it.harm == kind && row.is_risk(it, claims) || new_losses.contains(&it.harm)
+                it.kind == kind && row.is_risk(it, claims) || new_losses.contains(&it.kind)
             };
             let fails = |report: &Report| {
-                report.account.iter().any(|it| counts(&it))
+                report.statements.iter().any(|it| counts(&it))
                     || incomplete_reason(report).is_some() && incomplete_reason(first).is_none()
             };
             let so_far = all.last().map(|verified| &verified.fix).or(start).cloned();
@@ -313,7 +314,7 @@ impl Trials<'_> {
                     return vec![fix];
                 }
                 // The loss of records from the log also causes failed sends and rewound offsets.
-                let of = |kind| report.account.iter().filter(move |it| it.harm == kind);
+                let of = |kind| report.statements.iter().filter(move |it| it.kind == kind);
                 let fixes = of(kind).chain(of(ClaimKind::Lost)).flat_map(|it| self.fixes(it));
                 fixes.filter(|fix| fix.set.iter().any(is_new)).collect()
             };

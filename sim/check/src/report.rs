@@ -93,13 +93,13 @@ impl Report<'_> {
         let verdict = self.outcome.verdict_of(claim);
         let mut text = claim.to_string();
         let losses = Vec::from_iter(OTHER_LOSSES.into_iter().filter(|kind| self.occurs(*kind)));
-        if verdict == Verdict::Held && claim.harm == ClaimKind::Lost && !losses.is_empty() {
+        if verdict == Verdict::Held && claim.kind == ClaimKind::Lost && !losses.is_empty() {
             let effects = Vec::from_iter(losses.iter().copied().map(causes::effect)).join(" and ");
             let claims = Vec::from_iter(losses.iter().map(|kind| format!("{}=0", kind.key())));
             text += &format!(", but {effects} (--claim {})", claims.join(","));
         }
         if verdict == Verdict::Held
-            && claim.harm == ClaimKind::Lost
+            && claim.kind == ClaimKind::Lost
             && self.findings.iter().any(|finding| finding.is_known_issue)
         {
             text += "; a known bug of the client library can still lose records";
@@ -110,7 +110,7 @@ impl Report<'_> {
     fn occurs(&self, kind: ClaimKind) -> bool {
         self.outcome.summaries.iter().any(|summary| {
             summary.analyses.iter().any(|analysis| {
-                let mut risks = analysis.risks.iter().filter(|risk| risk.statement.harm == kind);
+                let mut risks = analysis.risks.iter().filter(|risk| risk.statement.kind == kind);
                 risks.any(|risk| matches!(summary.basis(analysis, risk), Basis::Known))
             })
         })

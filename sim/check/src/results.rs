@@ -80,10 +80,10 @@ pub struct VerifiedFix {
 impl Risk {
     /// Returns whether correct at-least-once clients have the problem too, and no claim limits it.
     pub fn is_routine(&self, claims: &[Claim]) -> bool {
-        let Statement { harm: kind, cause, .. } = self.statement;
-        matches!(kind, ClaimKind::Repeated | ClaimKind::Blocked)
+        let Statement { kind, cause, .. } = self.statement;
+        matches!(kind, ClaimKind::Reprocessed | ClaimKind::Blocked)
             && ROUTINE_CAUSES.map(Cause::id).contains(&cause)
-            && claims.iter().all(|claim| claim.harm != kind)
+            && claims.iter().all(|claim| claim.kind != kind)
     }
 
     /// Returns the first seed with which a row has the problem.
@@ -134,7 +134,7 @@ impl Row {
     /// Returns the highest count of a kind of problem in any run.
     pub fn worst(&self, kind: ClaimKind) -> u64 {
         let total = |report: &Report| {
-            kind.total(report.account.iter().filter(|it| it.harm == kind).map(|it| it.count))
+            kind.total(report.statements.iter().filter(|it| it.kind == kind).map(|it| it.count))
         };
         self.reports.iter().map(total).max().unwrap_or(0)
     }
@@ -146,7 +146,7 @@ impl Row {
     /// Returns the first run that violates `claim`, and how.
     pub fn violation(&self, claim: &Claim, all: &[Claim]) -> Option<FailedRun> {
         self.reports.iter().find_map(|report| {
-            Some(FailedRun { seed: report.seed, reason: broken(claim, all, &report.account)?.0 })
+            Some(FailedRun { seed: report.seed, reason: broken(claim, all, &report.statements)?.0 })
         })
     }
 
@@ -159,12 +159,12 @@ impl Row {
 
     /// Returns whether a statement is worth a fix. Every failure causes some stall.
     pub fn is_risk(&self, statement: &Statement, claims: &[Claim]) -> bool {
-        let limits = claims.iter().filter(|claim| claim.harm == ClaimKind::Blocked);
-        let limit = limits.map(|claim| Duration::from_millis(claim.most)).min();
+        let limits = claims.iter().filter(|claim| claim.kind == ClaimKind::Blocked);
+        let limit = limits.map(|claim| Duration::from_millis(claim.max)).min();
         let lacks_coordinator = statement.cause == Cause::UnreplicatedOffsets.id();
         let expected = |stall| if lacks_coordinator { WITHOUT_COORDINATOR } else { stall };
         let limit = limit.or(self.failure.expected_stall.map(expected));
-        statement.harm != ClaimKind::Blocked
+        statement.kind != ClaimKind::Blocked
             || limit.is_some_and(|limit| Duration::from_millis(statement.count) > limit)
     }
 }
@@ -186,11 +186,11 @@ pub const SEVERITY: [ClaimKind; 11] = [
     ClaimKind::Unflushed,
     ClaimKind::Failed,
     ClaimKind::Aborted,
-    ClaimKind::Doubled,
+    ClaimKind::Duplicated,
     ClaimKind::Reordered,
     ClaimKind::Misordered,
     ClaimKind::Fenced,
-    ClaimKind::Repeated,
+    ClaimKind::Reprocessed,
     ClaimKind::Blocked,
 ];
 
@@ -205,8 +205,8 @@ pub fn risks(rows: &[Row], claims: &[Claim]) -> Vec<Risk> {
     let mut known = BTreeSet::new();
     for (index, row) in rows.iter().enumerate() {
         for report in &row.reports {
-            for statement in report.account.iter().filter(|it| row.is_risk(it, claims)) {
-                let key = |it: &Statement| (it.harm.name(), it.cause);
+            for statement in report.statements.iter().filter(|it| row.is_risk(it, claims)) {
+                let key = |it: &Statement| (it.kind, it.cause);
                 if !known.insert((index, key(statement))) {
                     continue;
                 }
@@ -217,12 +217,12 @@ pub fn risks(rows: &[Row], claims: &[Claim]) -> Vec<Risk> {
                         statement: statement.clone(),
                         seen: vec![seen],
                         fix: None,
-                        without_fix: causes::without_fix(statement.harm),
+                        without_fix: causes::without_fix(statement.kind),
                     }),
                 }
             }
         }
     }
-    risks.sort_by_key(|risk| rank(risk.statement.harm));
+    risks.sort_by_key(|risk| rank(risk.statement.kind));
     risks
 }

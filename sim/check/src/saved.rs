@@ -81,7 +81,7 @@ fn saved_text(analysis: &Analysis, index: usize) -> String {
     let mut text = format!("{comment}\nseed = {seed}\n{rest}");
     if analysis.claims.is_empty() {
         let mut bounds = BTreeMap::new();
-        for Statement { harm: kind, count, .. } in risks.iter().map(|risk| &risk.statement) {
+        for Statement { kind, count, .. } in risks.iter().map(|risk| &risk.statement) {
             let stall = (*kind == ClaimKind::Blocked).then(|| format!("\"{}ms\"", count * 3 / 4));
             bounds.entry(kind.key()).or_insert_with(|| stall.unwrap_or_else(|| "0".into()));
         }

@@ -15,7 +15,7 @@ use seedlog_cluster::scenario::deployment::{Deployment, Unread, UnreadKind};
 use seedlog_run::run::Verdict;
 
 const CONSUMER_CLAIMS: [ClaimKind; 4] =
-    [ClaimKind::Skipped, ClaimKind::Repeated, ClaimKind::Aborted, ClaimKind::Misordered];
+    [ClaimKind::Skipped, ClaimKind::Reprocessed, ClaimKind::Aborted, ClaimKind::Misordered];
 
 /// The results of an application with one profile, of a cluster, or of the named files.
 pub struct Summary<'a> {
@@ -115,7 +115,7 @@ impl Summary<'_> {
     }
 
     pub fn basis<'a>(&self, analysis: &'a Analysis, risk: &Risk) -> Basis<'a> {
-        let kind = risk.statement.harm;
+        let kind = risk.statement.kind;
         if let Some(unread) = self.deciding_unread(analysis, risk) {
             return Basis::Uncertain(Doubt::Unread(unread));
         }
@@ -152,7 +152,7 @@ impl Summary<'_> {
         let mut result =
             ClaimResult { claim, failure: row.failure.name, violation: None, doubts: Vec::new() };
         if let Some(run) = row.violation(claim, &analysis.claims) {
-            let risks = analysis.risks.iter().filter(|risk| risk.statement.harm == claim.harm);
+            let risks = analysis.risks.iter().filter(|risk| risk.statement.kind == claim.kind);
             let risks = Vec::from_iter(risks.filter(|risk| risk.seed_in(index).is_some()));
             let mut is_certain = risks.is_empty();
             for risk in risks {
@@ -168,7 +168,7 @@ impl Summary<'_> {
                 return result;
             }
         }
-        if CONSUMER_CLAIMS.contains(&claim.harm) && !self.roles.has_consumer {
+        if CONSUMER_CLAIMS.contains(&claim.kind) && !self.roles.has_consumer {
             result.doubts.push(Doubt::NoClient(Section::Consumer));
         }
         result.doubts.extend(row.incomplete_reason().map(|run| Doubt::Incomplete {
@@ -183,7 +183,7 @@ impl Summary<'_> {
         let mut results = Vec::new();
         for claim in &analysis.claims {
             let unread = Vec::from_iter(analysis.unread.iter().filter(|unread| {
-                analysis.deployment.affects(unread, claim.harm) && !self.is_ignored(unread)
+                analysis.deployment.affects(unread, claim.kind) && !self.is_ignored(unread)
             }));
             for (index, row) in analysis.rows.iter().enumerate() {
                 if !row.reports.is_empty() {
@@ -209,7 +209,7 @@ impl Summary<'_> {
 /// Returns the client whose settings alone cause a problem.
 fn responsible_client(risk: &Risk) -> Option<Section> {
     let Some(fix) = &risk.fix else {
-        return (risk.statement.harm == ClaimKind::Repeated).then_some(Section::Consumer);
+        return (risk.statement.kind == ClaimKind::Reprocessed).then_some(Section::Consumer);
     };
     let mut clients = fix.verified.fix.set.iter().map(|set| match set.split_once('.')?.0 {
         "producer" => Some(Section::Producer),

@@ -122,7 +122,7 @@ impl Simulation {
     where
         F: Fn(&ConsumedRecord) -> Vec<SendRecord> + Send + Sync + 'static,
     {
-        self.registry.add_promise(name, ExpectedOutputs::new(expected));
+        self.registry.add_expected_output(name, ExpectedOutputs::new(expected));
         self.added.push((Added::ExpectedOutput, name.into()));
         self
     }
@@ -418,7 +418,7 @@ fn uncheckable(scenario: &Scenario, name: &str) -> Option<String> {
             || app.kind.writes(app).contains(topic)
     };
     for app in apps {
-        if app.kind.duty(app).is_none() {
+        if app.kind.processing_spec(app).is_none() {
             return Some(
                 "this kind was not registered with processor(), and defines its own expected \
                  output"

@@ -78,7 +78,7 @@ impl TestCase {
         let started = std::time::Instant::now();
         let (report, reached) = switch::with(mutants, || {
             let mut run = Run::new(&self.scenario.in_sweep(self.seed), self.seed, true);
-            run.world.set_self_checks(self.scenario.conduct.then_some(1));
+            run.world.set_self_checks(self.scenario.conformance.then_some(1));
             advance(&mut run, |run| {
                 switch::next_event();
                 let is_late = run.world.events().is_multiple_of(256) && started.elapsed() > limit;

@@ -28,7 +28,7 @@ const RECOVERY_APIS: [Api; 11] = [
 /// Describes what the step did that no process does in a stable cluster, if anything.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other effects occur in a stable cluster")]
 pub fn instability(step: &Step<'_>) -> Option<String> {
-    if step.longest_call > step.scenario.phases.calm / 2 {
+    if step.longest_call > step.scenario.phases.stabilization / 2 {
         return Some(format!("took {:?} to complete a call", step.longest_call));
     }
     step.effects.iter().find_map(|effect| match effect {
@@ -66,7 +66,7 @@ pub fn instability(step: &Step<'_>) -> Option<String> {
 pub fn unsettled(view: View<'_>) -> Option<String> {
     let config = &view.scenario.controller;
     let prefers = config.auto_leader_rebalance
-        && config.leader_imbalance_check_interval <= view.scenario.phases.calm;
+        && config.leader_imbalance_check_interval <= view.scenario.phases.stabilization;
     // A leaderless partition may need an operator. Check L0 covers that case.
     let mut led = view.image.partitions().filter(|(_, state)| view.process(state.leader).is_some());
     led.find_map(|(id, state)| {

@@ -224,7 +224,7 @@ checks! {
         "the controller carries out valid requests and makes no change without a cause",
     JustClient = "D9" "client-calls" "JustClient"
         "a client completes each call once and on time, and follows its settings",
-    Calm = "D10" "stabilization" "Calm"
+    Stabilization = "D10" "stabilization" "Calm"
         "after faults end, the cluster stabilizes: no request is rejected or delayed, and no \
          process is fenced or reset",
     JustCoordinator = "D11" "coordinator-timeouts" "JustCoordinator"
@@ -314,7 +314,7 @@ impl Check {
             | Check::JustVoter
             | Check::JustController
             | Check::JustClient
-            | Check::Calm
+            | Check::Stabilization
             | Check::JustCoordinator => "protocol conformance",
         }
     }

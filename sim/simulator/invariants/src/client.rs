@@ -93,14 +93,14 @@ impl RecordHistory {
         &mut self,
         id: PartitionId,
         records: &[(RecordId, Offset)],
-        promises: ProducerGuarantees,
+        guarantees: ProducerGuarantees,
         checks: &mut CheckResults,
     ) {
         for (record, offset) in records {
             self.committed_record(
                 (id, *offset),
                 *record,
-                self.guarantees_for(*record, promises),
+                self.guarantees_for(*record, guarantees),
                 checks,
             );
         }
@@ -111,10 +111,14 @@ impl RecordHistory {
     }
 
     /// Returns the guarantees that still apply to a record.
-    fn guarantees_for(&self, record: RecordId, promises: ProducerGuarantees) -> ProducerGuarantees {
+    fn guarantees_for(
+        &self,
+        record: RecordId,
+        guarantees: ProducerGuarantees,
+    ) -> ProducerGuarantees {
         ProducerGuarantees {
-            no_duplicates: promises.no_duplicates && !self.is_exempt(record),
-            ..promises
+            no_duplicates: guarantees.no_duplicates && !self.is_exempt(record),
+            ..guarantees
         }
     }
 
@@ -137,7 +141,7 @@ impl RecordHistory {
         &mut self,
         position: LogPosition,
         record: RecordId,
-        promises: ProducerGuarantees,
+        guarantees: ProducerGuarantees,
         checks: &mut CheckResults,
     ) {
         let (id, offset) = position;
@@ -149,10 +153,10 @@ impl RecordHistory {
             count_misplaced(&mut self.duplicated, id, offset);
             self.has_unexempt_duplicates |= !self.is_exempt(record);
         }
-        if first != position && !promises.no_duplicates {
+        if first != position && !guarantees.no_duplicates {
             self.kept.entry(id).or_default().records.push_back((offset, record));
         }
-        if promises.no_duplicates {
+        if guarantees.no_duplicates {
             checks.expect(Check::Duplicate, first == position, || {
                 detail!(
                     [record(record), at(first.0, first.1), at(id, offset)],
@@ -164,13 +168,13 @@ impl RecordHistory {
             });
         }
         if first == position {
-            let is_first = self.detects_duplicates(id, promises);
+            let is_first = self.detects_duplicates(id, guarantees);
             let (last, at) = self.order.entry((id, record.source)).or_default();
             let ordered = record.number > *last;
             if !ordered {
                 count_misplaced(&mut self.reordered, id, offset);
             }
-            if promises.ordered && is_first {
+            if guarantees.ordered && is_first {
                 checks.expect(Check::ProducerOrder, ordered, || {
                     detail!(
                         [
@@ -246,12 +250,12 @@ impl RecordHistory {
         id: PartitionId,
         record: RecordId,
         offset: Offset,
-        promises: ProducerGuarantees,
+        guarantees: ProducerGuarantees,
         committed_end: Offset,
         checks: &mut CheckResults,
     ) {
-        let promises = self.guarantees_for(record, promises);
-        if promises.durable {
+        let guarantees = self.guarantees_for(record, guarantees);
+        if guarantees.durable {
             checks.expect(Check::AckedDurable, offset < committed_end, || {
                 detail!(
                     [record(record), at(id, offset)],
@@ -263,7 +267,7 @@ impl RecordHistory {
             let forgotten = self.is_forgotten(id, offset);
             if position.is_some() || !forgotten {
                 let is_present = position == Some((id, offset))
-                    || (!promises.no_duplicates && self.is_second_copy(id, record, offset));
+                    || (!guarantees.no_duplicates && self.is_second_copy(id, record, offset));
                 checks.expect(Check::AckTruth, is_present, || {
                     detail!(
                         [
@@ -293,7 +297,7 @@ impl RecordHistory {
         // If duplicates are allowed, a second copy may follow later records.
         let is_elsewhere = self.positions.get(&record) != Some(&(id, offset));
         let is_copy = is_elsewhere && self.is_second_copy(id, record, offset);
-        if promises.ordered && !is_copy && self.detects_duplicates(id, promises) {
+        if guarantees.ordered && !is_copy && self.detects_duplicates(id, guarantees) {
             let newest = self.acks.entry((id, record.source)).or_insert((record.number, offset));
             let (number, last) = *newest;
             let grows = (record.number >= number) == (offset >= last);
@@ -324,8 +328,8 @@ impl RecordHistory {
     }
 
     /// Returns whether a duplicate can be recognized. It cannot once the first copy is deleted.
-    fn detects_duplicates(&self, id: PartitionId, promises: ProducerGuarantees) -> bool {
-        promises.no_duplicates || !self.is_forgotten(id, Offset::ZERO)
+    fn detects_duplicates(&self, id: PartitionId, guarantees: ProducerGuarantees) -> bool {
+        guarantees.no_duplicates || !self.is_forgotten(id, Offset::ZERO)
     }
 
     fn is_forgotten(&self, id: PartitionId, offset: Offset) -> bool {

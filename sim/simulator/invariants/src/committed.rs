@@ -64,7 +64,7 @@ impl Checkers {
         let derived = named.as_ref().is_some_and(|(name, _)| applications.derives(name));
         let records: Vec<(RecordId, Offset)> =
             if derived { Vec::new() } else { RecordId::in_batch(&batch.bytes).collect() };
-        history.committed(id, &records, settings.promises, checks);
+        history.committed(id, &records, settings.guarantees, checks);
         let closed = transactions.committed(id, named.as_ref(), batch, header, &records, checks)?;
         if let (true, Some(open), Some(at)) = (closed.commit, &closed.open, closed.decided) {
             let range = (id, open.first, closed.marker);

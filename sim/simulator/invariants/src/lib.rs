@@ -82,7 +82,7 @@ pub use transaction::{Decision, TransactionOutcome, TransactionRef};
 #[derive(Clone, Debug)]
 pub struct CheckSettings {
     pub voters: Vec<NodeId>,
-    pub promises: ProducerGuarantees,
+    pub guarantees: ProducerGuarantees,
     /// The highest sequence number. It wraps to 0.
     pub sequence_max: i32,
     /// `producer.id.expiration.ms`.
@@ -99,7 +99,7 @@ pub struct CheckSettings {
     /// The built-in pipelines and their delivery guarantees.
     pub pipelines: Vec<Pipeline>,
     /// The processing specifications of user applications.
-    pub duties: Vec<ProcessingSpec>,
+    pub specs: Vec<ProcessingSpec>,
 }
 
 /// All checkers of one run.
@@ -169,7 +169,7 @@ impl Checkers {
     #[must_use]
     pub fn new(settings: CheckSettings) -> Self {
         let quorum = Quorum::new(settings.voters.iter().copied());
-        let applications = Applications::new(&settings.pipelines, &settings.duties);
+        let applications = Applications::new(&settings.pipelines, &settings.specs);
         Checkers {
             settings,
             checks: CheckResults::default(),
@@ -271,12 +271,12 @@ impl Checkers {
     }
 
     /// Makes known Kafka issues count as violations, for scenarios that are meant to fail.
-    pub fn show_holes(&mut self) {
+    pub fn show_known_issues(&mut self) {
         self.checks.issues.show();
     }
 
     /// Returns the known Kafka issues that occurred, with their counts.
-    pub fn holes(&self) -> impl Iterator<Item = (KnownIssue, u64)> {
+    pub fn known_issues(&self) -> impl Iterator<Item = (KnownIssue, u64)> {
         self.checks.issues.met()
     }
 
@@ -320,7 +320,7 @@ impl Checkers {
 
     /// Returns the records that were committed more than once, by partition.
     #[must_use]
-    pub fn doubled(&self) -> &BTreeMap<PartitionId, Misplaced> {
+    pub fn duplicated(&self) -> &BTreeMap<PartitionId, Misplaced> {
         self.history.duplicated()
     }
 

@@ -31,8 +31,8 @@ impl Checkers {
             return;
         }
         let committed = self.committed_end(id);
-        let promises = self.settings.promises;
-        self.history.acknowledged(id, record, offset, promises, committed, &mut self.checks);
+        let guarantees = self.settings.guarantees;
+        self.history.acknowledged(id, record, offset, guarantees, committed, &mut self.checks);
     }
 
     /// Checks a send that definitely failed.

@@ -108,7 +108,7 @@ pub fn record(scenario: &Arc<Scenario>, text: String, seed: u64) -> (Report, Rec
         drawn: report.drawn.clone(),
         seed,
         delays: None,
-        atlas_on: report.atlas_on,
+        has_fault_budget: report.has_fault_budget,
         decisions: run.decisions.log().to_vec(),
         chances: Arc::new(run.world.chances()),
         checkpoints,
@@ -157,7 +157,11 @@ fn observe(run: &mut Run) -> (Report, Vec<(u64, String)>) {
 #[must_use]
 pub fn around(run: Run, report: &Report) -> Vec<String> {
     let Some(finding) = report.findings.first() else { return Vec::new() };
-    narrated(run).story(Some(finding), &[], STORY).iter().map(Line::print).collect()
+    narrated(run)
+        .failure_timeline(Some(finding), &[], TIMELINE_LINES)
+        .iter()
+        .map(Line::print)
+        .collect()
 }
 
 /// Runs to the end while collecting the data for a failure timeline.
@@ -184,7 +188,7 @@ pub(crate) fn report_after(run: &mut Run, drive: impl FnOnce(&mut Run)) -> Repor
 }
 
 /// The maximum number of lines in a failure timeline.
-pub const STORY: usize = 20;
+pub const TIMELINE_LINES: usize = 20;
 
 /// Returns the trace of the last events before the first finding. `run` must be a fresh copy of the
 /// reported run.

@@ -126,13 +126,13 @@ fn cause(report: &Report) -> String {
     {
         return String::new();
     }
-    let fix = Some(reason.cure()).filter(|fix| !fix.is_empty());
+    let fix = Some(reason.mitigation()).filter(|fix| !fix.is_empty());
     row("cause", &reason.why) + &fix.map(|it| row("mitigation", &it)).unwrap_or_default()
 }
 
 /// Names the command that tests the suggested mitigations of a violated run.
 fn verification(report: &Report) -> String {
-    let has_fixes = report.account.iter().any(|it| !it.fixes.is_empty());
+    let has_fixes = report.statements.iter().any(|it| !it.fixes.is_empty());
     let is_claim = report.findings.first().is_some_and(Finding::is_of_claims);
     let is_shown = !report.fixes().is_empty() || (is_claim && has_fixes);
     let run = report.repro.run_arguments().filter(|_| is_shown);
@@ -201,7 +201,7 @@ fn fault_budget(report: &Report) -> String {
         let hint = "set fault-budget.on = false to allow such faults";
         text += &row("budget", &format!("the fault budget blocked {blocked}; {hint}"));
     }
-    if !report.atlas_on {
+    if !report.has_fault_budget {
         text += &row("budget", "off: faults are not limited, and only safety is checked");
     }
     text
@@ -334,10 +334,10 @@ pub fn total(report: &Report, kind: ClaimKind) -> String {
 fn records(report: &Report) -> String {
     const TOTALS: [ClaimKind; 5] = [
         ClaimKind::Lost,
-        ClaimKind::Doubled,
+        ClaimKind::Duplicated,
         ClaimKind::Reordered,
         ClaimKind::Skipped,
-        ClaimKind::Repeated,
+        ClaimKind::Reprocessed,
     ];
     let mut totals = Vec::new();
     // These two count the workload's producers and consumers, not applications or feeds.
@@ -357,7 +357,7 @@ fn records(report: &Report) -> String {
 #[must_use]
 pub fn delivery_report(report: &Report) -> String {
     let (waits, mut shown): (Vec<&Statement>, Vec<&Statement>) =
-        report.account.iter().partition(|statement| statement.harm == ClaimKind::Blocked);
+        report.statements.iter().partition(|statement| statement.kind == ClaimKind::Blocked);
     // Many clients often wait at the same time. Only the longest wait of a producer and the longest
     // wait of a group are printed.
     let (readers, writers): (Vec<&Statement>, Vec<&Statement>) =
@@ -368,15 +368,16 @@ pub fn delivery_report(report: &Report) -> String {
     shown.extend(longest);
     // Statements that violate a claim come first.
     shown.compact_sort_by_key(|statement| {
-        !report.findings.iter().any(|it| it.violates(statement.harm))
+        !report.findings.iter().any(|it| it.violates(statement.kind))
     });
     let mut text = String::new();
     for (index, statement) in shown.iter().enumerate() {
-        text += &row(statement.harm.key(), &format!("{}: {}", statement.what, statement.why));
+        text += &row(statement.kind.key(), &format!("{}: {}", statement.what, statement.why));
         // A mitigation that consecutive statements share is printed once, after the last of them.
-        let is_repeated = shown.get(index + 1).is_some_and(|next| next.cure == statement.cure);
-        if !statement.cure.is_empty() && !is_repeated {
-            text += &row("mitigation", &statement.cure);
+        let is_repeated =
+            shown.get(index + 1).is_some_and(|next| next.mitigation == statement.mitigation);
+        if !statement.mitigation.is_empty() && !is_repeated {
+            text += &row("mitigation", &statement.mitigation);
         }
     }
     if others > 0 {

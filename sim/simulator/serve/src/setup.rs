@@ -139,7 +139,7 @@ fn apply_defaults(scenario: &mut Scenario, text: &Text) {
     }
     cluster.added = cluster.added.max(SPARE_BROKERS).min(MAX_BROKERS - cluster.brokers);
     // The reference models know only the simulated clients.
-    scenario.conduct = false;
+    scenario.conformance = false;
     // Rules and the traffic report need every partition in each fetch.
     scenario.broker.fetch_session_slots = 0;
 }

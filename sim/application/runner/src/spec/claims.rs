@@ -61,17 +61,17 @@ pub fn combine(
 ) -> Result<Vec<Claim>, SpecError> {
     const KINDS: [(ClaimKind, Kind); 4] = [
         (ClaimKind::Lost, Kind::Lost),
-        (ClaimKind::Doubled, Kind::Duplicated),
+        (ClaimKind::Duplicated, Kind::Duplicated),
         (ClaimKind::Reordered, Kind::Reordered),
         (ClaimKind::Misordered, Kind::Reordered),
     ];
     let mut all = Vec::new();
     for claim in scenario {
-        let found = KINDS.into_iter().find(|(kind, _)| *kind == claim.harm);
-        let Some((_, kind)) = found.filter(|_| claim.whose == Scope::Everybodys) else {
+        let found = KINDS.into_iter().find(|(kind, _)| *kind == claim.kind);
+        let Some((_, kind)) = found.filter(|_| claim.scope == Scope::All) else {
             return Err(SpecError::UnsupportedClaim { claim: claim.to_string() });
         };
-        all.push(Claim { kind, max: claim.most });
+        all.push(Claim { kind, max: claim.max });
     }
     if all.is_empty() {
         all.push(Claim { kind: Kind::Lost, max: 0 });

@@ -119,8 +119,8 @@ pub trait AppKind: Send + Sync {
     }
 
     /// Returns the required outputs for input that only the application can decode. Return
-    /// [`AppTable::duty`] if the processes report the records that they process.
-    fn duty(&self, table: &AppTable) -> Option<ProcessingSpec> {
+    /// [`AppTable::processing_spec`] if the processes report the records that they process.
+    fn processing_spec(&self, table: &AppTable) -> Option<ProcessingSpec> {
         let _ = table;
         None
     }

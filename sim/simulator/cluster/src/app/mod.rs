@@ -17,7 +17,7 @@ macro_rules! common_methods {
             stringify!($name)
         }
 
-        fn promise(&self) -> seedlog_invariants::Check {
+        fn reported_as(&self) -> seedlog_invariants::Check {
             seedlog_invariants::Check::$check
         }
 

@@ -48,8 +48,8 @@ where
         ValueFormat::TYPED
     }
 
-    fn duty(&self, table: &AppTable) -> Option<ProcessingSpec> {
-        Some(table.duty())
+    fn processing_spec(&self, table: &AppTable) -> Option<ProcessingSpec> {
+        Some(table.processing_spec())
     }
 
     fn start(&self, setup: &HostSetup, begin: Begin, out: &mut Effects) -> Box<dyn HostedApp> {

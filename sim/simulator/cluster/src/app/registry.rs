@@ -26,7 +26,7 @@ thread_local! {
 pub struct Registry {
     apps: BTreeMap<Arc<str>, Box<dyn AppKind>>,
     feeds: BTreeMap<Arc<str>, Box<dyn HostedFeed>>,
-    makes: BTreeMap<Arc<str>, ExpectedOutputs>,
+    expected_outputs: BTreeMap<Arc<str>, ExpectedOutputs>,
     /// User-defined `[[app]]` keys, by kind.
     keys: BTreeMap<Arc<str>, Vec<Arc<str>>>,
     /// The invariants that every run checks.
@@ -97,11 +97,11 @@ impl Registry {
     ///
     /// # Panics
     /// If it is already set.
-    pub fn add_promise(&mut self, name: &str, makes: ExpectedOutputs) {
-        let before = self.makes.insert(name.into(), makes);
+    pub fn add_expected_output(&mut self, name: &str, expected_outputs: ExpectedOutputs) {
+        let before = self.expected_outputs.insert(name.into(), expected_outputs);
         assert!(
             before.is_none(),
-            "the expected output of {name:?} is already set: call `promise` once per kind"
+            "the expected output of {name:?} is already set: call `expect_output` once per kind"
         );
     }
 
@@ -118,8 +118,8 @@ impl Registry {
 
     /// Returns the expected output of this kind, if it is set.
     #[must_use]
-    pub fn makes(&self, name: &str) -> Option<ExpectedOutputs> {
-        self.makes.get(name).cloned()
+    pub fn expected_outputs(&self, name: &str) -> Option<ExpectedOutputs> {
+        self.expected_outputs.get(name).cloned()
     }
 
     #[must_use]

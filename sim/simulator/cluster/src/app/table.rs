@@ -36,7 +36,7 @@ pub struct AppTable {
     pub consumer: ConsumerConfig,
     pub producer: ProducerConfig,
     /// The expected output for each input record, if the user has specified it.
-    pub makes: Option<ExpectedOutputs>,
+    pub expected_outputs: Option<ExpectedOutputs>,
     /// The values of user-defined keys.
     pub own: BTreeMap<Arc<str>, Arc<str>>,
 }
@@ -44,7 +44,7 @@ pub struct AppTable {
 impl AppTable {
     /// Returns the delivery guarantee.
     #[must_use]
-    pub fn promise(&self) -> DeliveryGuarantee {
+    pub fn guarantee(&self) -> DeliveryGuarantee {
         match self.config.delivery {
             Delivery::AtMostOnce => DeliveryGuarantee::AtMostOnce,
             Delivery::AtLeastOnce => DeliveryGuarantee::AtLeastOnce,
@@ -54,14 +54,14 @@ impl AppTable {
 
     /// Returns the topics, guarantee and expected output that the application is checked against.
     #[must_use]
-    pub fn duty(&self) -> ProcessingSpec {
+    pub fn processing_spec(&self) -> ProcessingSpec {
         ProcessingSpec {
             inputs: self.input.clone(),
             outputs: self.output.clone(),
             others: self.kind.writes(self).into_iter().chain(self.changelog.clone()).collect(),
             group: Arc::clone(&self.group),
-            promise: self.promise(),
-            makes: self.makes.clone(),
+            guarantee: self.guarantee(),
+            expected_outputs: self.expected_outputs.clone(),
         }
     }
 

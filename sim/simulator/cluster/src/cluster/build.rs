@@ -287,7 +287,7 @@ fn setup(scenario: &Scenario, cluster: &Cluster, seed: Seed, process: ProcessId)
         Role::Broker => {
             let server = Arc::new(server(scenario, cluster, seed, process));
             let mut broker = scenario.broker.clone();
-            if scenario.conduct {
+            if scenario.conformance {
                 // The reference models compare each response with its own request.
                 broker.fetch_session_slots = 0;
             }
@@ -327,7 +327,7 @@ fn setup(scenario: &Scenario, cluster: &Cluster, seed: Seed, process: ProcessId)
                 defects,
                 table: Arc::clone(table),
             });
-            if scenario.conduct { Setup::WatchedApp(setup) } else { Setup::App(setup) }
+            if scenario.conformance { Setup::WatchedApp(setup) } else { Setup::App(setup) }
         }
         Role::Admin => Setup::Admin(Arc::new(AdminSetup {
             client_id,

@@ -43,7 +43,7 @@ impl Scenario {
         let draws_work = self.draws.iter().any(|draw| draw.key == "group.work");
         group.workers.is_some_and(|pool| pool.count > 1 && pool.position == CommitPosition::Highest)
             && (group.work.high() < SHORT_WORK || draws_work)
-            && self.claims.iter().any(|claim| claim.harm == ClaimKind::Skipped)
+            && self.claims.iter().any(|claim| claim.kind == ClaimKind::Skipped)
     }
 
     /// Returns whether a sweep adds `aim = true` for this seed.

@@ -28,10 +28,10 @@ pub(super) const ALIASES: &[Alias] = &[
     Alias { parent: Parent::Claims, old: "repeated", new: "reprocessed" },
 ];
 
-/// Returns the current name of a claim.
-pub(super) fn claim_key(name: &'static str) -> &'static str {
-    let alias = ALIASES.iter().find(|alias| alias.parent == Parent::Claims && alias.old == name);
-    alias.map_or(name, |alias| alias.new)
+/// Returns the former name of a claim, or its key if it was never renamed.
+pub(super) fn former_claim_key(key: &'static str) -> &'static str {
+    let alias = ALIASES.iter().find(|alias| alias.parent == Parent::Claims && alias.new == key);
+    alias.map_or(key, |alias| alias.old)
 }
 
 /// Returns the full dotted `key`, with every former name in it replaced.

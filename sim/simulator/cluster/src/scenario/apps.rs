@@ -199,7 +199,7 @@ fn app(
         config: AppConfig::default(),
         consumer: defaults.consumer.clone(),
         producer: defaults.producer.clone(),
-        makes: defaults.registry.makes(&name),
+        expected_outputs: defaults.registry.expected_outputs(&name),
         own: BTreeMap::new(),
         name: name.into(),
         kind,
@@ -382,7 +382,7 @@ pub fn store(apps: &[Arc<AppTable>], defaults: &AppDefaults<'_>) -> Option<Arc<A
             config: AppConfig::default(),
             consumer: defaults.consumer.clone(),
             producer: defaults.producer.clone(),
-            makes: None,
+            expected_outputs: None,
             own: BTreeMap::new(),
         })
     })

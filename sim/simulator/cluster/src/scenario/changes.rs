@@ -89,7 +89,7 @@ pub(super) fn check_changes(text: &Text, scenario: &mut Scenario) -> Result<Vec<
             scenario.notes.warn(&invalid(warning));
         }
         if let Err(error) = check_conflicts(text, changed) {
-            return Err(invalid(format!("{}: {}; {}", error.key, error.what, error.cure)));
+            return Err(invalid(format!("{}: {}; {}", error.key, error.what, error.fix)));
         }
         racks.extend(changed.cluster.racks.iter().cloned());
         all.push(changed.clone());

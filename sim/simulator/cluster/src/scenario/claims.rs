@@ -5,49 +5,56 @@ use std::sync::Arc;
 
 use seedlog::time::{Duration, millis};
 use seedlog_world::value::{parse_duration, print_duration};
+use strum::{IntoStaticStr, VariantArray};
 
 use super::alias;
 use super::group::GroupWork;
-use super::named::named;
 use super::read::{Table, suggestion};
 use super::text::{Error, Location};
 use super::topics::Topic;
 use crate::app::AppTable;
 
-named!(
-    /// A kind of delivery problem that a claim can limit.
-    ClaimKind {
-        /// An acknowledged record is missing from the log.
-        Lost,
-        /// A send failed.
-        Failed,
-        /// A group never processed a record that it should have.
-        Skipped,
-        /// A record was processed more than once. The scenario key is `reprocessed`.
-        Repeated,
-        /// A record was written more than once. The scenario key is `duplicated`.
-        Doubled,
-        /// A record was written after a later record of the same producer.
-        Reordered,
-        /// A client was fenced by another client with the same transactional or instance id.
-        Fenced,
-        /// The time for which a client could not write or read.
-        Blocked,
-        /// A record that `send()` had accepted was never written, because its producer died.
-        Unflushed,
-        /// A record of an aborted transaction was processed.
-        Aborted,
-        /// A record was processed after a later record with the same key.
-        Misordered,
-    }
-);
+/// A kind of delivery problem that a claim can limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "kebab-case")]
+pub enum ClaimKind {
+    /// An acknowledged record is missing from the log.
+    Lost,
+    /// A send failed.
+    Failed,
+    /// A group never processed a record that it should have.
+    Skipped,
+    /// A record was processed more than once.
+    Reprocessed,
+    /// A record was written more than once.
+    Duplicated,
+    /// A record was written after a later record of the same producer.
+    Reordered,
+    /// A client was fenced by another client with the same transactional or instance id.
+    Fenced,
+    /// The time for which a client could not write or read.
+    Blocked,
+    /// A record that `send()` had accepted was never written, because its producer died.
+    Unflushed,
+    /// A record of an aborted transaction was processed.
+    Aborted,
+    /// A record was processed after a later record with the same key.
+    Misordered,
+}
 
 impl ClaimKind {
-    /// Returns the key in `[claims]`, which text output also uses. JSON output uses
-    /// [`name`](Self::name).
+    pub const ALL: &'static [ClaimKind] = ClaimKind::VARIANTS;
+
+    /// Returns the key in `[claims]`, which text output also uses.
     #[must_use]
     pub fn key(self) -> &'static str {
-        alias::claim_key(self.name())
+        self.into()
+    }
+
+    /// Returns the key as JSON reports spell it, which scenarios accept too.
+    #[must_use]
+    pub fn json_key(self) -> &'static str {
+        alias::former_claim_key(self.key())
     }
 
     /// Combines counts. Waits can overlap, so `Blocked` takes the maximum. Other kinds take the
@@ -60,7 +67,7 @@ impl ClaimKind {
 /// The records that a claim applies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Scope {
-    Everybodys,
+    All,
     Topic(String),
     Group(String),
 }
@@ -68,21 +75,21 @@ pub enum Scope {
 /// An upper bound on one kind of delivery problem.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
-    pub harm: ClaimKind,
-    pub whose: Scope,
+    pub kind: ClaimKind,
+    pub scope: Scope,
     /// The bound: milliseconds for [`ClaimKind::Blocked`], otherwise a count.
-    pub most: u64,
+    pub max: u64,
 }
 
 impl Display for Claim {
     /// Formats the claim in scenario syntax.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match &self.whose {
-            Scope::Everybodys => {}
+        match &self.scope {
+            Scope::All => {}
             Scope::Topic(topic) => write!(f, "topics.{topic}.")?,
             Scope::Group(group) => write!(f, "groups.{group}.")?,
         }
-        let Claim { harm: kind, most: max, .. } = self;
+        let Claim { kind, max, .. } = self;
         if *kind == ClaimKind::Blocked {
             let time = print_duration(Duration::from_millis(*max));
             return write!(f, "blocked = {time:?}");
@@ -105,8 +112,8 @@ pub(super) fn claims(
     let mut claims = Vec::new();
     for (location, key, value) in table.settings() {
         let claim = claim(root, location, &key, &value)?;
-        let (name, known) = match &claim.whose {
-            Scope::Everybodys => ("", &[""][..]),
+        let (name, known) = match &claim.scope {
+            Scope::All => ("", &[""][..]),
             Scope::Topic(topic) => (topic.as_str(), &topics[..]),
             Scope::Group(group) => (group.as_str(), &groups[..]),
         };
@@ -127,7 +134,7 @@ fn claim(root: &Table<'_>, location: Location, key: &str, value: &str) -> Result
     let (scope, word) = match (scope("topics."), scope("groups.")) {
         (Some((topic, word)), _) => (Scope::Topic(topic.into()), word),
         (_, Some((group, word))) => (Scope::Group(group.into()), word),
-        (None, None) => (Scope::Everybodys, key),
+        (None, None) => (Scope::All, key),
     };
     let Some(kind) = ClaimKind::ALL.iter().copied().find(|kind| kind.key() == word) else {
         let keys = ClaimKind::ALL.iter().map(|kind| kind.key());
@@ -135,16 +142,16 @@ fn claim(root: &Table<'_>, location: Location, key: &str, value: &str) -> Result
         return Err(error("unknown claim".into(), &suggestion(word, &known)));
     };
     let fits = match scope {
-        Scope::Everybodys => true,
+        Scope::All => true,
         Scope::Topic(_) => !matches!(
             kind,
-            ClaimKind::Failed | ClaimKind::Skipped | ClaimKind::Repeated | ClaimKind::Fenced
+            ClaimKind::Failed | ClaimKind::Skipped | ClaimKind::Reprocessed | ClaimKind::Fenced
         ),
         Scope::Group(_) => {
             matches!(
                 kind,
                 ClaimKind::Skipped
-                    | ClaimKind::Repeated
+                    | ClaimKind::Reprocessed
                     | ClaimKind::Blocked
                     | ClaimKind::Aborted
                     | ClaimKind::Misordered
@@ -169,7 +176,7 @@ fn claim(root: &Table<'_>, location: Location, key: &str, value: &str) -> Result
         };
         return Err(error(format!("{value:?} is not a valid bound"), fix));
     };
-    Ok(Claim { harm: kind, whose: scope, most: max })
+    Ok(Claim { kind, scope, max })
 }
 
 #[cfg(test)]
@@ -186,11 +193,11 @@ mod tests {
     #[test]
     fn claims_have_a_kind_a_scope_and_a_bound() {
         let claims = read("lost = 0\nblocked = \"10s\"\n[claims.groups.\"g.1\"]\nreprocessed = 5");
-        let claim = |kind, scope, max| Claim { harm: kind, whose: scope, most: max };
+        let claim = |kind, scope, max| Claim { kind, scope, max };
         let expected = vec![
-            claim(ClaimKind::Blocked, Scope::Everybodys, 10_000),
-            claim(ClaimKind::Repeated, Scope::Group("g.1".into()), 5),
-            claim(ClaimKind::Lost, Scope::Everybodys, 0),
+            claim(ClaimKind::Blocked, Scope::All, 10_000),
+            claim(ClaimKind::Reprocessed, Scope::Group("g.1".into()), 5),
+            claim(ClaimKind::Lost, Scope::All, 0),
         ];
         assert_eq!(claims, Ok(expected));
     }

@@ -211,7 +211,7 @@ const OUTAGES: [FaultKind; 6] = [
 fn lasts(table: &mut Table<'_>, kind: FaultKind) -> Result<Option<Span>, Error> {
     if !table.says("for", "ever") {
         let span = table.span("for").map_err(|error| match OUTAGES.contains(&kind) {
-            true => Error { cure: "or write \"ever\" for a permanent fault".into(), ..error },
+            true => Error { fix: "or write \"ever\" for a permanent fault".into(), ..error },
             false => error,
         })?;
         return Ok(Some(span.unwrap_or(Span::new(ms(500), ms(5_000)))));

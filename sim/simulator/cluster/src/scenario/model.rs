@@ -64,9 +64,9 @@ pub struct Scenario {
     /// Whether a wiped disk stands for a replaced pod, which only changes the words of a cause.
     /// No key sets it: `sim check` does.
     pub has_ephemeral_storage: bool,
-    /// Whether conformance checks are on (the `conformance` key).
-    pub conduct: bool,
-    pub atlas: FaultBudget,
+    /// Whether conformance checks are on.
+    pub conformance: bool,
+    pub fault_budget: FaultBudget,
     pub workload: WorkloadSettings,
     /// The consumer group, if there is one.
     pub group: Option<GroupWork>,

@@ -122,8 +122,10 @@ impl Scenario {
             faults: faults(&mut root, &topics)?,
             swarm: root.boolean("swarm")?.unwrap_or(false),
             has_ephemeral_storage: false,
-            conduct: root.boolean("conformance")?.unwrap_or(phases.calm > Duration::ZERO),
-            atlas: budget,
+            conformance: root
+                .boolean("conformance")?
+                .unwrap_or(phases.stabilization > Duration::ZERO),
+            fault_budget: budget,
             steps: script::steps(&mut root, &names)?,
             reconfigured: Arc::default(),
             require,

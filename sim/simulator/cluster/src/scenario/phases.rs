@@ -17,7 +17,7 @@ pub struct Phases {
     pub liveness: Duration,
     /// The `stabilization` key: clients then resume work until they have seen no error for this
     /// long. Zero skips the phase.
-    pub calm: Duration,
+    pub stabilization: Duration,
 }
 
 /// Reads `[phases]`. Also returns whether `liveness` is set. If not, it is derived from timeouts.
@@ -26,7 +26,10 @@ pub(super) fn phases(root: &mut Table<'_>) -> Result<(Phases, bool), Error> {
     let boot = table.duration("boot")?.unwrap_or(ms(60_000));
     let safety = table.duration("safety")?.unwrap_or(ms(60_000));
     let liveness = table.duration("liveness")?;
-    let calm = table.duration("stabilization")?.unwrap_or_default();
+    let stabilization = table.duration("stabilization")?.unwrap_or_default();
     table.end()?;
-    Ok((Phases { boot, safety, liveness: liveness.unwrap_or_default(), calm }, liveness.is_some()))
+    Ok((
+        Phases { boot, safety, liveness: liveness.unwrap_or_default(), stabilization },
+        liveness.is_some(),
+    ))
 }

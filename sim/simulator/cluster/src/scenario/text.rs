@@ -32,7 +32,7 @@ pub struct Error {
     /// The problem.
     pub what: String,
     /// The suggested fix. May be empty.
-    pub cure: String,
+    pub fix: String,
 }
 
 impl Error {
@@ -41,14 +41,14 @@ impl Error {
             place: location.to_string(),
             key: key.into(),
             what: message.into(),
-            cure: fix.into(),
+            fix: fix.into(),
         }
     }
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Error { place: location, key, what: message, cure: fix } = self;
+        let Error { place: location, key, what: message, fix } = self;
         let mut line = format!("{location}: ");
         if !key.is_empty() {
             line.push_str(&format!("{key}: "));
@@ -220,7 +220,7 @@ impl Text {
             },
             key: String::new(),
             what: error.message().replace('\n', ", "),
-            cure: match Path::new(file).extension().is_none_or(|it| it == "toml") {
+            fix: match Path::new(file).extension().is_none_or(|it| it == "toml") {
                 true => "fix the TOML syntax".into(),
                 false => "fix the TOML syntax, or pass a Kafka configuration to `sim check`".into(),
             },
@@ -251,7 +251,7 @@ impl Text {
             Location::Line(line) => format!("{}:{line}", self.file),
             Location::Set(_) => "--set".to_string(),
         };
-        Error { place: location, key: key.into(), what: message, cure: fix.into() }
+        Error { place: location, key: key.into(), what: message, fix: fix.into() }
     }
 }
 

@@ -32,7 +32,7 @@ pub struct WorkloadSettings {
     /// The maximum number of records per poll.
     pub poll_records: u64,
     /// The `rare-calls` key: the probability that a send or poll comes with a rarely used call.
-    pub whims: Ratio,
+    pub rare_calls: Ratio,
     /// The topics that producers write to: all except those that feeds and applications write to.
     pub topics: Vec<Arc<str>>,
 }
@@ -54,7 +54,7 @@ pub(super) fn workload(
         records: table.number("records", 0, limit)?.unwrap_or(0),
         automatic: table.boolean("automatic")?.unwrap_or(true),
         poll_records: table.number("poll-records", 1, limit)?.unwrap_or(poll_records),
-        whims: table.ratio("rare-calls")?.unwrap_or(Ratio::NEVER),
+        rare_calls: table.ratio("rare-calls")?.unwrap_or(Ratio::NEVER),
         topics: Vec::new(),
     };
     if workload.padding.high > 1 << 20 {

@@ -135,7 +135,9 @@ fn recover(mut run: Run, point: CrashPoint, args: &CrashesArgs) -> Recovery {
     });
     let crashed = run.world.crashed().expect("the next step contains that write");
     let finding = report.findings.first();
-    let timeline = finding.map(|it| run.story(Some(it), &[], execute::STORY)).unwrap_or_default();
+    let timeline = finding
+        .map(|it| run.failure_timeline(Some(it), &[], execute::TIMELINE_LINES))
+        .unwrap_or_default();
     let crash = crash.unwrap_or_else(|| describe(&run, crashed));
     let given_up = run.given_up().map(String::from);
     Recovery { point, images: crashed.images, crash, report, given_up, timeline }
@@ -174,11 +176,15 @@ impl Tally {
         for Recovery { point, crash, report, given_up, timeline, .. } in recoveries {
             let (verdict, seen) = match (report.findings.first(), given_up) {
                 (Some(it), _) => (format!("violated: {}", print::property(it)), &it.detail),
-                (None, Some(reason)) if report.atlas_on => {
+                (None, Some(reason)) if report.has_fault_budget => {
                     ("undecided: the run could not continue".to_owned(), reason)
                 }
                 (None, _) => {
-                    *(if report.atlas_on { &mut self.recovered } else { &mut self.safe }) += 1;
+                    *(if report.has_fault_budget {
+                        &mut self.recovered
+                    } else {
+                        &mut self.safe
+                    }) += 1;
                     continue;
                 }
             };

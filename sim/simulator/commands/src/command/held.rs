@@ -25,10 +25,13 @@ pub fn report(report: &Report, scenario: &Scenario, timeline: &[String]) -> Stri
     }
     let mut result = report.clone();
     let mut allowed = report.clone();
-    (allowed.account, result.account) = report.account.iter().cloned().partition(is_disruption);
+    (allowed.statements, result.statements) =
+        report.statements.iter().cloned().partition(is_disruption);
     (allowed.notes, result.notes) = report.notes.iter().cloned().partition(is_about_replicas);
-    for statement in result.account.iter_mut().filter(|statement| !statement.cure.is_empty()) {
-        statement.cure.insert_str(0, "optional, because the scenario allows this: ");
+    for statement in
+        result.statements.iter_mut().filter(|statement| !statement.mitigation.is_empty())
+    {
+        statement.mitigation.insert_str(0, "optional, because the scenario allows this: ");
     }
     let text = print::report(&result, timeline);
     let mut lines = text.split_inclusive('\n');
@@ -66,7 +69,7 @@ pub fn next_steps(report: &Report, scenario: &Scenario) -> String {
 
 /// Returns whether a statement is about an error or a delay, and not about a harmed record.
 fn is_disruption(statement: &Statement) -> bool {
-    matches!(statement.harm, ClaimKind::Failed | ClaimKind::Blocked)
+    matches!(statement.kind, ClaimKind::Failed | ClaimKind::Blocked)
 }
 
 fn is_about_replicas(note: &Note) -> bool {
@@ -85,8 +88,9 @@ fn passed(claims: &[Claim]) -> String {
 
 /// Formats a delivery report that has only errors and delays, without its mitigations.
 fn disruptions(mut allowed: Report) -> String {
-    let has_mitigation = allowed.account.iter().any(|statement| !statement.cure.is_empty());
-    allowed.account.iter_mut().for_each(|statement| statement.cure.clear());
+    let has_mitigation =
+        allowed.statements.iter().any(|statement| !statement.mitigation.is_empty());
+    allowed.statements.iter_mut().for_each(|statement| statement.mitigation.clear());
     let rows = print::delivery_report(&allowed);
     if rows.is_empty() {
         return rows;

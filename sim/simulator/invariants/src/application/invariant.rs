@@ -17,7 +17,7 @@ pub trait Invariant: Send + Sync {
     fn name(&self) -> &str;
 
     /// Returns the check that this invariant is reported under. The default is U1.
-    fn promise(&self) -> Check {
+    fn reported_as(&self) -> Check {
         Check::UserInvariant
     }
 
@@ -115,7 +115,7 @@ impl fmt::Debug for Invariants {
 impl Invariants {
     pub fn add(&mut self, invariant: Box<dyn Invariant>) {
         let name = invariant.name().into();
-        let check = invariant.promise();
+        let check = invariant.reported_as();
         self.follows_replication |= invariant.follows_replication();
         self.all.push(Entry { name, check, judged: invariant.judged(), invariant });
     }

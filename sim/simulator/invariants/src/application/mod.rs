@@ -39,7 +39,7 @@ pub struct Visible<'a> {
 #[derive(Clone, Debug, Default)]
 pub struct Applications {
     pub pipelines: Pipelines,
-    pub duties: ProcessingSpecs,
+    pub specs: ProcessingSpecs,
     pub invariants: Invariants,
     duplicates: DuplicateCounter,
     /// The record that was being checked when the first violation was detected.
@@ -50,10 +50,10 @@ pub struct Applications {
 
 impl Applications {
     #[must_use]
-    pub fn new(pipelines: &[Pipeline], duties: &[ProcessingSpec]) -> Self {
+    pub fn new(pipelines: &[Pipeline], specs: &[ProcessingSpec]) -> Self {
         Applications {
             pipelines: Pipelines::new(pipelines),
-            duties: ProcessingSpecs::new(duties),
+            specs: ProcessingSpecs::new(specs),
             ..Applications::default()
         }
     }
@@ -61,7 +61,7 @@ impl Applications {
     /// Returns whether a topic's records are derived from other records and carry their IDs.
     #[must_use]
     pub fn derives(&self, topic: &TopicName) -> bool {
-        self.pipelines.derives(topic) || self.duties.derives(topic)
+        self.pipelines.derives(topic) || self.specs.derives(topic)
     }
 
     /// Returns whether any invariant must be called at consistent cuts.
@@ -73,20 +73,20 @@ impl Applications {
     /// Records that a known Kafka issue moved a group's offset backward, so the group may reprocess
     /// records. Disables user-defined invariants, because any of them may depend on that.
     pub fn set_back(&mut self, group: &str) {
-        self.duties.set_back(group);
+        self.specs.set_back(group);
         self.invariants.lost(true);
     }
 
     /// Records that a known Kafka issue moved a group's offset past records whose transaction was
     /// aborted.
     pub fn set_forward(&mut self, group: &str) {
-        self.duties.set_forward(group);
+        self.specs.set_forward(group);
         self.invariants.lost(true);
     }
 
     /// Returns whether a topic's records are checked.
     pub fn watches(&self, topic: &TopicName) -> bool {
-        let is_watched = self.duties.watches(topic);
+        let is_watched = self.specs.watches(topic);
         is_watched || !self.invariants.is_empty() || self.pipelines.watches(topic)
     }
 }
@@ -116,8 +116,8 @@ impl Checkers {
         {
             return;
         }
-        if self.applications.duties.concerns(event) {
-            self.applications.duties.noted(event, &mut self.checks);
+        if self.applications.specs.concerns(event) {
+            self.applications.specs.noted(event, &mut self.checks);
         }
         self.applications.invariants.noted(event, &mut self.checks);
     }
@@ -173,7 +173,7 @@ impl Checkers {
                     applications.pipelines.visible(&visible, header.producer_id, checks);
                 }
                 if !is_lost {
-                    applications.duties.visible(&visible, checks);
+                    applications.specs.visible(&visible, checks);
                 }
                 applications.duplicates.visible(&visible);
                 applications.invariants.visible(&visible, checks);
@@ -240,6 +240,6 @@ impl Checkers {
         if !checks.issues.has_excused(is_lost) {
             applications.pipelines.ended(judged, groups, is_gone, checks);
         }
-        applications.duties.ended(judged, groups, is_gone, checks);
+        applications.specs.ended(judged, groups, is_gone, checks);
     }
 }

@@ -65,7 +65,7 @@ pub struct Pipeline {
     pub output: TopicName,
     /// The group whose committed offsets mark the input as processed.
     pub group: Arc<str>,
-    pub promise: DeliveryGuarantee,
+    pub guarantee: DeliveryGuarantee,
     /// Whether the outputs for one key keep the order of their inputs. With at-most-once delivery,
     /// this holds only within one producer, because a paused member may send its output after its
     /// successor.
@@ -173,7 +173,7 @@ impl Pipelines {
         is_gone: impl Fn(&TopicName, i32, Offset) -> bool,
         checks: &mut CheckResults,
     ) {
-        for watched in self.0.iter().filter(|each| judged.contains(&each.pipeline.promise)) {
+        for watched in self.0.iter().filter(|each| judged.contains(&each.pipeline.guarantee)) {
             watched.ended(groups, &is_gone, checks);
         }
         if judged.contains(&DeliveryGuarantee::ExactlyOnce) {
@@ -185,7 +185,7 @@ impl Pipelines {
     /// writes to its topic.
     fn check_outputs_have_inputs(&self, checks: &mut CheckResults) {
         let exact =
-            |each: &&WatchedPipeline| each.pipeline.promise == DeliveryGuarantee::ExactlyOnce;
+            |each: &&WatchedPipeline| each.pipeline.guarantee == DeliveryGuarantee::ExactlyOnce;
         for watched in self.0.iter().filter(exact) {
             let output = &watched.pipeline.output;
             let same = || self.0.iter().filter(|each| each.pipeline.output == *output);
@@ -228,7 +228,7 @@ impl WatchedPipeline {
         content: &Content,
         checks: &mut CheckResults,
     ) {
-        let Pipeline { input, output, promise: guarantee, ordered, .. } = self.pipeline.clone();
+        let Pipeline { input, output, guarantee, ordered, .. } = self.pipeline.clone();
         let seen = self.seen(id);
         let before = seen.output.replace(at);
         let SeenRecord { input: from, expected, .. } = *seen;

@@ -46,15 +46,15 @@ impl fmt::Debug for ExpectedOutputs {
 #[derive(Clone, Debug)]
 pub struct ProcessingSpec {
     pub inputs: Vec<TopicName>,
-    /// The output topics. If `makes` is set, no other client may write to them.
+    /// The output topics. With `expected_outputs`, no other client may write to them.
     pub outputs: Vec<TopicName>,
     /// Other topics that the application may write to, such as its changelog.
     pub others: Vec<TopicName>,
     /// The group whose committed offsets mark records as processed.
     pub group: Arc<str>,
-    pub promise: DeliveryGuarantee,
+    pub guarantee: DeliveryGuarantee,
     /// The expected outputs of each record, if they are known.
-    pub makes: Option<ExpectedOutputs>,
+    pub expected_outputs: Option<ExpectedOutputs>,
 }
 
 /// The topic, partition and offset of a record.
@@ -112,7 +112,7 @@ pub struct ProcessingSpecs(Vec<WatchedApp>);
 
 impl ProcessingSpecs {
     #[must_use]
-    pub fn new(duties: &[ProcessingSpec]) -> Self {
+    pub fn new(specs: &[ProcessingSpec]) -> Self {
         let watched = |spec: &ProcessingSpec| WatchedApp {
             spec: spec.clone(),
             inputs: BTreeMap::new(),
@@ -121,13 +121,14 @@ impl ProcessingSpecs {
             is_rewound: false,
             has_skipped: false,
         };
-        ProcessingSpecs(duties.iter().map(watched).collect())
+        ProcessingSpecs(specs.iter().map(watched).collect())
     }
 
     pub fn watches(&self, topic: &TopicName) -> bool {
         self.0.iter().any(|each| {
-            let makes = each.spec.makes.is_some() && each.spec.outputs.contains(topic);
-            makes || each.spec.inputs.contains(topic)
+            let expected_outputs =
+                each.spec.expected_outputs.is_some() && each.spec.outputs.contains(topic);
+            expected_outputs || each.spec.inputs.contains(topic)
         })
     }
 
@@ -149,7 +150,9 @@ impl ProcessingSpecs {
         for watched in &mut self.0 {
             if watched.spec.inputs.contains(visible.topic) {
                 watched.on_input(visible);
-            } else if watched.spec.makes.is_some() && watched.spec.outputs.contains(visible.topic) {
+            } else if watched.spec.expected_outputs.is_some()
+                && watched.spec.outputs.contains(visible.topic)
+            {
                 watched.check_output(visible, checks);
             }
         }
@@ -192,7 +195,7 @@ impl ProcessingSpecs {
         is_gone: impl Fn(&TopicName, i32, Offset) -> bool,
         checks: &mut CheckResults,
     ) {
-        let is_checked = |it: &&WatchedApp| judged.contains(&it.spec.promise) && !it.has_skipped;
+        let is_checked = |it: &&WatchedApp| judged.contains(&it.spec.guarantee) && !it.has_skipped;
         for watched in self.0.iter().filter(is_checked) {
             watched.ended(groups, &is_gone, checks);
         }
@@ -207,25 +210,26 @@ impl WatchedApp {
     fn on_input(&mut self, visible: &Visible<'_>) {
         let record = visible.record;
         let input = position_of(visible);
-        let expected = self.spec.makes.as_ref().map_or_else(Vec::new, |makes| {
-            let headers = record
-                .headers
-                .iter()
-                .map(|(key, value)| (Arc::from(&*String::from_utf8_lossy(key)), value.clone()));
-            let consumed = ConsumedRecord {
-                topic: visible.topic.clone(),
-                partition: visible.partition,
-                offset: record.offset,
-                timestamp: record.timestamp,
-                key: record.key.clone(),
-                value: record.value.clone(),
-                headers: headers.collect(),
-            };
-            attribute_panic(
-                || format!("the expected-output function for {}", at(&input)),
-                || (makes.0)(&consumed),
-            )
-        });
+        let expected =
+            self.spec.expected_outputs.as_ref().map_or_else(Vec::new, |expected_outputs| {
+                let headers = record
+                    .headers
+                    .iter()
+                    .map(|(key, value)| (Arc::from(&*String::from_utf8_lossy(key)), value.clone()));
+                let consumed = ConsumedRecord {
+                    topic: visible.topic.clone(),
+                    partition: visible.partition,
+                    offset: record.offset,
+                    timestamp: record.timestamp,
+                    key: record.key.clone(),
+                    value: record.value.clone(),
+                    headers: headers.collect(),
+                };
+                attribute_panic(
+                    || format!("the expected-output function for {}", at(&input)),
+                    || (expected_outputs.0)(&consumed),
+                )
+            });
         let mut numbers = Vec::new();
         for SendRecord { topic, key, value, .. } in expected {
             let topic = match self.spec.outputs.first() {
@@ -253,7 +257,7 @@ impl WatchedApp {
         count.written += 1;
         let before = count.output.replace(here.clone());
         let OutputCount { expected, written, input, .. } = &*count;
-        let once = self.spec.promise != DeliveryGuarantee::AtLeastOnce && !self.is_rewound;
+        let once = self.spec.guarantee != DeliveryGuarantee::AtLeastOnce && !self.is_rewound;
         let holds = *expected > 0 && (*written <= *expected || !once);
         checks.expect(Check::ExactlyOnce, holds, || match (input, before) {
             (Some(input), Some(before)) => detail!(
@@ -277,9 +281,9 @@ impl WatchedApp {
 
     /// A2: the application emits only to its declared topics.
     fn worked(&self, note: &WorkedNote, checks: &mut CheckResults) {
-        let ProcessingSpec { outputs, others, makes, .. } = &self.spec;
+        let ProcessingSpec { outputs, others, expected_outputs, .. } = &self.spec;
         // The output of a record that will be retried is discarded.
-        if makes.is_none() || note.again_after.is_some() || note.emitted.is_empty() {
+        if expected_outputs.is_none() || note.again_after.is_some() || note.emitted.is_empty() {
             return;
         }
         let is_output = |topic: &TopicName| outputs.contains(topic) || others.contains(topic);
@@ -300,7 +304,7 @@ impl WatchedApp {
     /// A2: with at-most-once delivery, no record is processed twice.
     fn processed(&mut self, input: TopicPosition, checks: &mut CheckResults) {
         let again = self.processed.contains(&input);
-        if self.spec.promise == DeliveryGuarantee::AtMostOnce && !self.is_rewound {
+        if self.spec.guarantee == DeliveryGuarantee::AtMostOnce && !self.is_rewound {
             let group = &self.spec.group;
             checks.expect(Check::ExactlyOnce, !again, || {
                 detail!(

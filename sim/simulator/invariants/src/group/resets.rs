@@ -83,7 +83,7 @@ impl Checkers {
                 // Earlier records were deleted on at least one replica, or compacted away.
                 OffsetReset::Earliest => partition.has_nothing_below(note.offset),
                 OffsetReset::Latest => {
-                    !self.settings.promises.durable
+                    !self.settings.guarantees.durable
                         || note.offset >= end
                         || partition.was_end(note.offset, isolation)
                 }

@@ -16,7 +16,7 @@ fn pipeline_of(guarantee: DeliveryGuarantee, function: Option<Function>) -> Clus
             input: "orders".into(),
             output: "copies".into(),
             group: "g".into(),
-            promise: guarantee,
+            guarantee,
             ordered: true,
             function,
         }];
@@ -40,7 +40,7 @@ fn a1_committed_input_was_not_processed() {
                 input: "orders".into(),
                 output: "".into(),
                 group: "g".into(),
-                promise: DeliveryGuarantee::AtLeastOnce,
+                guarantee: DeliveryGuarantee::AtLeastOnce,
                 ordered: false,
                 function: None,
             }];
@@ -180,15 +180,15 @@ fn a3_at_most_once_allows_a_paused_member_to_send_after_its_successor() {
     }
 }
 
-pub fn spec(guarantee: DeliveryGuarantee, makes: Option<ExpectedOutputs>) -> Cluster {
+pub fn spec(guarantee: DeliveryGuarantee, expected_outputs: Option<ExpectedOutputs>) -> Cluster {
     Cluster::with(|settings| {
-        settings.duties = vec![ProcessingSpec {
+        settings.specs = vec![ProcessingSpec {
             inputs: vec!["orders".into()],
             outputs: vec!["copies".into()],
             others: vec!["state".into()],
             group: "g".into(),
-            promise: guarantee,
-            makes,
+            guarantee,
+            expected_outputs,
         }];
     })
 }

@@ -265,7 +265,7 @@ fn a_second_copy_that_a_follower_has_compacted_away_can_be_read_from_the_leader(
     let other = records(2, 1)[0];
     for (read, expected) in [(twice, &[][..]), (other, &["J1"])] {
         let mut t = Script::new();
-        t.checkers.settings.promises.no_duplicates = false;
+        t.checkers.settings.guarantees.no_duplicates = false;
         t.holds(&[
             batch(0, 0, &[twice]),
             batch_of(1, 0, 1, 0, &[twice]),

@@ -100,7 +100,7 @@ fn g2_late_heartbeat_that_releases_a_partition_is_a_known_issue() {
         t.checkers.rebalanced(2, "g", &assigned("b", 2, &[0]));
         assert_eq!(t.codes(), if is_known_issue { &[][..] } else { &["G2"] });
         assert_eq!(
-            t.checkers.holes().next(),
+            t.checkers.known_issues().next(),
             is_known_issue.then_some((KnownIssue::LateMember, 1))
         );
     }
@@ -119,7 +119,7 @@ fn g2_old_assignment_from_a_replaced_coordinator_is_a_known_issue() {
         t.checkers.rebalanced(1, "g", &assigned("a", 1, &[given]));
         assert_eq!(t.codes(), if is_known_issue { &[][..] } else { &["G2"] });
         assert_eq!(
-            t.checkers.holes().next(),
+            t.checkers.known_issues().next(),
             is_known_issue.then_some((KnownIssue::ReplacedCoordinator, 1))
         );
     }

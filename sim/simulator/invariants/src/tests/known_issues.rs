@@ -10,8 +10,8 @@ use super::cluster::{Cluster, OFFSETS, PRODUCER};
 use super::*;
 
 impl Script {
-    fn holes(&self) -> Vec<(KnownIssue, u64)> {
-        self.checkers.holes().collect()
+    fn known_issues(&self) -> Vec<(KnownIssue, u64)> {
+        self.checkers.known_issues().collect()
     }
 
     fn view(&mut self, committed: &[NodeId]) {
@@ -43,7 +43,7 @@ impl Script {
 fn incomplete(is_applied: bool, had: bool, eligible: bool, shown: bool) -> Script {
     let mut t = Script::new();
     if shown {
-        t.checkers.show_holes();
+        t.checkers.show_known_issues();
     }
     let first = batch(0, 0, &records(1, 1));
     let second = batch(1, 0, &records(2, 1));
@@ -69,10 +69,10 @@ fn incomplete(is_applied: bool, had: bool, eligible: bool, shown: bool) -> Scrip
 fn min_isr_is_raised_before_the_leader_applies_it() {
     let t = incomplete(false, true, true, false);
     t.expect_nothing();
-    assert_eq!(t.holes(), [(KnownIssue::RaisedMinimum, 1)]);
+    assert_eq!(t.known_issues(), [(KnownIssue::RaisedMinimum, 1)]);
     let shown = incomplete(false, true, true, true);
     assert_eq!(shown.codes(), ["R4"]);
-    assert!(!shown.holes().is_empty());
+    assert!(!shown.known_issues().is_empty());
     for (is_applied, had, eligible, near) in [
         (true, true, true, "the leader has applied the change"),
         (false, false, true, "the replica lacks earlier records too"),
@@ -80,7 +80,7 @@ fn min_isr_is_raised_before_the_leader_applies_it() {
     ] {
         let t = incomplete(is_applied, had, eligible, false);
         t.expect("R4");
-        assert_eq!(t.holes(), [], "{near}");
+        assert_eq!(t.known_issues(), [], "{near}");
     }
 }
 
@@ -116,7 +116,11 @@ fn replaced_leader_commits_with_too_few_replicas() {
         }
         t.view(view);
         t.watermark(B1, 0, 1, true);
-        assert_eq!((t.codes(), t.holes().len()), (codes.to_vec(), issues), "{is_applied} {view:?}");
+        assert_eq!(
+            (t.codes(), t.known_issues().len()),
+            (codes.to_vec(), issues),
+            "{is_applied} {view:?}"
+        );
     }
 }
 
@@ -152,7 +156,7 @@ fn a_producer_that_a_follower_has_forgotten() {
     for number in [0, 5] {
         let t = forgotten(true, false, number);
         t.expect_nothing();
-        assert_eq!(t.holes(), [(KnownIssue::ForgottenProducer, 1)], "{number}");
+        assert_eq!(t.known_issues(), [(KnownIssue::ForgottenProducer, 1)], "{number}");
     }
     for (restart, knows, near) in [
         (false, false, "the leader once held the batch"),
@@ -160,7 +164,7 @@ fn a_producer_that_a_follower_has_forgotten() {
     ] {
         let t = forgotten(restart, knows, 0);
         t.expect("P2");
-        assert_eq!(t.holes(), [], "{near}");
+        assert_eq!(t.known_issues(), [], "{near}");
     }
 }
 
@@ -178,7 +182,7 @@ fn a_leader_that_has_forgotten_a_producer_is_removed_before_its_batch_is_committ
     t.leads(B2, 2);
     t.watermark(B2, 2, 2, true);
     t.expect_nothing();
-    assert_eq!(t.holes(), [(KnownIssue::ForgottenProducer, 1)]);
+    assert_eq!(t.known_issues(), [(KnownIssue::ForgottenProducer, 1)]);
 }
 
 /// A producer's EndTxn request arrives after it has begun its next transaction.
@@ -218,7 +222,7 @@ fn ends(version: TransactionVersion, begins: bool, other: bool) -> Vec<(KnownIss
     t.checkers.requested(B1, ConnId(1), CorrelationId(1), &end);
     t.checkers.at(Instant::ZERO, if other { 8 } else { 7 });
     t.write(0, TransactionState::PrepareCommit);
-    t.holes()
+    t.known_issues()
 }
 
 #[test]
@@ -284,7 +288,7 @@ fn commit_offsets(t: &mut Cluster, version: TransactionVersion, transactions: &[
 fn offsets(version: TransactionVersion, transactions: &[Offsets<'_>]) -> Vec<(KnownIssue, u64)> {
     let mut t = Cluster::new();
     commit_offsets(&mut t, version, transactions);
-    t.holes()
+    t.known_issues()
 }
 
 #[test]
@@ -332,7 +336,7 @@ fn late_offsets_exempt_skipped_records_only_if_they_advance_the_group() {
         processed(&mut t, 0);
         commit_offsets(&mut t, TransactionVersion::V1, &transactions);
         t.checkers.ended();
-        assert_eq!(t.holes(), [(KnownIssue::LateCommit, 1)]);
+        assert_eq!(t.known_issues(), [(KnownIssue::LateCommit, 1)]);
         assert_eq!(t.codes(), broken);
         assert!(!t.checkers.has_lost_records(P0), "the log is still checked");
     }

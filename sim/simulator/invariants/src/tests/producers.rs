@@ -237,7 +237,7 @@ fn a_send_in_doubt_may_be_committed_later() {
 #[test]
 fn duplicates_are_allowed_without_idempotence() {
     let mut t = Script::new();
-    t.checkers.settings.promises =
+    t.checkers.settings.guarantees =
         ProducerGuarantees { no_duplicates: false, ordered: false, durable: true };
     for base in [0, 1] {
         let mut builder = Builder::new().at(Offset(base), LeaderEpoch(0));

@@ -55,10 +55,10 @@ impl Script {
     }
 
     pub fn with(change: impl FnOnce(&mut CheckSettings)) -> Self {
-        let promises = ProducerGuarantees { no_duplicates: true, ordered: true, durable: true };
+        let guarantees = ProducerGuarantees { no_duplicates: true, ordered: true, durable: true };
         let mut settings = CheckSettings {
             voters: vec![C1, C2, C3],
-            promises,
+            guarantees,
             sequence_max: i32::MAX,
             producer_expiration: Duration::from_secs(86_400),
             elr_enabled: true,
@@ -66,7 +66,7 @@ impl Script {
             reset: OffsetReset::Earliest,
             transaction_limit: Duration::from_secs(30),
             pipelines: Vec::new(),
-            duties: Vec::new(),
+            specs: Vec::new(),
         };
         change(&mut settings);
         let checkers = Checkers::new(settings);

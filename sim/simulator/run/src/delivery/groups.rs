@@ -240,7 +240,7 @@ impl DeliveryReport {
             topic: only(&topics),
             group: Some(name.into()),
             at: change.map(|change| change.at),
-            ..reason.statement(ClaimKind::Repeated, count, summary)
+            ..reason.statement(ClaimKind::Reprocessed, count, summary)
         })
     }
 

@@ -14,7 +14,7 @@ use seedlog_cluster::scenario::{
 use super::records::{UNLIMITED_RETRIES, without_idempotence};
 use super::{DeliveryReport, EndOfRun, Note, Period, counted};
 use crate::fault::aim::longest_delay;
-use crate::fault::atlas_on;
+use crate::fault::has_fault_budget;
 
 /// A setting that allows a claim to be violated.
 struct Weakness {
@@ -56,14 +56,14 @@ impl DeliveryReport {
             .iter()
             .filter(|it| applies(scenario, claim, &Scope::Topic(it.name.to_string())));
         let reorders = |topic| reordering(producer_of(scenario, topic));
-        match claim.harm {
+        match claim.kind {
             ClaimKind::Lost => topics.find_map(|topic| self.loss(end, topic)),
-            ClaimKind::Doubled => topics.find_map(|topic| duplicates(scenario, topic)),
+            ClaimKind::Duplicated => topics.find_map(|topic| duplicates(scenario, topic)),
             ClaimKind::Reordered => topics.find_map(reorders),
             ClaimKind::Misordered => {
                 topics.find_map(reorders).or_else(|| of_readers(scenario, claim))
             }
-            ClaimKind::Skipped | ClaimKind::Repeated | ClaimKind::Aborted => {
+            ClaimKind::Skipped | ClaimKind::Reprocessed | ClaimKind::Aborted => {
                 of_readers(scenario, claim)
             }
             ClaimKind::Failed => {
@@ -131,12 +131,12 @@ fn producer_of<'a>(scenario: &'a Scenario, topic: &Topic) -> &'a ProducerConfig 
 
 /// Returns whether a claim applies to a topic or group. A claim for it replaces the general one.
 fn applies(scenario: &Scenario, claim: &Claim, scope: &Scope) -> bool {
-    match (&claim.whose, scope) {
-        (Scope::Everybodys, _) => {
-            !scenario.claims.iter().any(|it| it.harm == claim.harm && it.whose == *scope)
+    match (&claim.scope, scope) {
+        (Scope::All, _) => {
+            !scenario.claims.iter().any(|it| it.kind == claim.kind && it.scope == *scope)
         }
         (Scope::Topic(_), Scope::Group(_)) | (Scope::Group(_), Scope::Topic(_)) => true,
-        (Scope::Topic(_) | Scope::Group(_), _) => claim.whose == *scope,
+        (Scope::Topic(_) | Scope::Group(_), _) => claim.scope == *scope,
     }
 }
 
@@ -162,7 +162,7 @@ fn without_disk_loss(end: &EndOfRun<'_>, topic: &Topic) -> Option<String> {
 
 fn last_copy_is_kept(end: &EndOfRun<'_>, topic: &Topic) -> Option<String> {
     let sources = too_few_sources(end.scenario, topic);
-    if !atlas_on(end.scenario, end.view.world.seed()) {
+    if !has_fault_budget(end.scenario, end.view.world.seed()) {
         return sources;
     }
     let budget = "the fault budget makes this loss impossible, because it protects the last \
@@ -171,11 +171,11 @@ fn last_copy_is_kept(end: &EndOfRun<'_>, topic: &Topic) -> Option<String> {
 }
 
 fn too_few_outages(end: &EndOfRun<'_>, topic: &Topic) -> Option<String> {
-    let allowed = end.scenario.atlas.brokers;
+    let allowed = end.scenario.fault_budget.brokers;
     let replicas = topic.replication_factor;
     let sources = too_few_sources(end.scenario, topic);
     let is_one_behind = broker_faults(end.scenario).any(|it| hits_recovery(end.scenario, it));
-    if !atlas_on(end.scenario, end.view.world.seed())
+    if !has_fault_budget(end.scenario, end.view.world.seed())
         || allowed + u32::from(is_one_behind) >= replicas
     {
         return sources;
@@ -248,18 +248,18 @@ fn of_readers(scenario: &Scenario, claim: &Claim) -> Option<Weakness> {
     let covers = |group: &str| applies(scenario, claim, &Scope::Group(group.into()));
     let group = scenario.group.as_ref();
     if scenario.workload.consumers > 0 && covers(group.map_or("", |it| &it.id)) {
-        let weakness = group.and_then(|it| of_group(scenario, it, claim.harm));
-        let weakness = weakness.or_else(|| of_consumer(scenario, &scenario.consumer, claim.harm));
+        let weakness = group.and_then(|it| of_group(scenario, it, claim.kind));
+        let weakness = weakness.or_else(|| of_consumer(scenario, &scenario.consumer, claim.kind));
         if weakness.is_some() {
             return weakness;
         }
     }
     scenario.apps.iter().filter(|app| covers(&app.group)).find_map(|app| {
-        match (claim.harm, app.config.delivery) {
+        match (claim.kind, app.config.delivery) {
             (ClaimKind::Skipped, Delivery::AtMostOnce) => {
                 Some(Weakness::new("delivery=at-most-once", SKIPS))
             }
-            (ClaimKind::Repeated, Delivery::AtLeastOnce) => {
+            (ClaimKind::Reprocessed, Delivery::AtLeastOnce) => {
                 Some(Weakness::new("delivery=at-least-once", REPROCESSES))
             }
             (ClaimKind::Misordered, _) if !app.config.ordered && app.config.workers > 1 => {
@@ -272,7 +272,7 @@ fn of_readers(scenario: &Scenario, claim: &Claim) -> Option<Weakness> {
 
 fn of_group(scenario: &Scenario, group: &GroupWork, kind: ClaimKind) -> Option<Weakness> {
     Some(match (kind, group.delivery, group.workers) {
-        (ClaimKind::Repeated, MemberDelivery::AtLeastOnce, _) => {
+        (ClaimKind::Reprocessed, MemberDelivery::AtLeastOnce, _) => {
             Weakness::new("group.delivery=at-least-once", REPROCESSES)
         }
         (ClaimKind::Skipped, MemberDelivery::AtMostOnce, _) => {

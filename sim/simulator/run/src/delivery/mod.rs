@@ -194,7 +194,7 @@ impl DeliveryReport {
             needs_keys: scenario
                 .claims
                 .iter()
-                .any(|claim| matches!(claim.harm, ClaimKind::Misordered | ClaimKind::Reordered)),
+                .any(|claim| matches!(claim.kind, ClaimKind::Misordered | ClaimKind::Reordered)),
             topics: BTreeMap::new(),
             pruned_at: Instant::ZERO,
         }

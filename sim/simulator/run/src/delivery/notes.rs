@@ -42,7 +42,7 @@ impl DeliveryReport {
         let mut notes = Vec::new();
         for (name, group) in &self.groups {
             let is_stuck =
-                |it: &Statement| it.harm == ClaimKind::Blocked && it.group.as_deref() == Some(name);
+                |it: &Statement| it.kind == ClaimKind::Blocked && it.group.as_deref() == Some(name);
             let is_slow = self.is_group_reading(name, end.scenario, end.now);
             if is_slow || !statements.iter().any(is_stuck) {
                 notes

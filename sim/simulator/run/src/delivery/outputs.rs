@@ -19,7 +19,7 @@ pub(super) fn duplicates(end: &EndOfRun<'_>) -> Vec<Statement> {
             let records = Records { count, partition, offset };
             statements.push(written(
                 explain(end, found),
-                ClaimKind::Doubled,
+                ClaimKind::Duplicated,
                 &found.topic,
                 records,
             ));
@@ -32,11 +32,14 @@ pub(super) fn duplicates(end: &EndOfRun<'_>) -> Vec<Statement> {
 /// hold if its general claim counted them. A claim for their topic still does.
 fn is_expected(scenario: &Scenario, found: &DuplicateOutputs) -> bool {
     let is_claimed = |scope: Scope| {
-        scenario.claims.iter().any(|claim| claim.harm == ClaimKind::Doubled && claim.whose == scope)
+        scenario
+            .claims
+            .iter()
+            .any(|claim| claim.kind == ClaimKind::Duplicated && claim.scope == scope)
     };
     found.step != RepeatedStep::Request
         && scenario.require.iter().any(|bound| bound.name == "reprocessed" && bound.at_least > 0)
-        && is_claimed(Scope::Everybodys)
+        && is_claimed(Scope::All)
         && !is_claimed(Scope::Topic(found.topic.to_string()))
 }
 
@@ -51,7 +54,7 @@ fn explain(end: &EndOfRun<'_>, found: &DuplicateOutputs) -> Reason {
             "the application sent output again whose outcome was unknown",
         ),
         RepeatedStep::Request => {
-            return retried_by(end, &end.producer_of(&found.group), ClaimKind::Doubled, false);
+            return retried_by(end, &end.producer_of(&found.group), ClaimKind::Duplicated, false);
         }
     };
     reason

@@ -115,7 +115,7 @@ impl Reason {
 
     /// Returns the mitigations as one sentence.
     #[must_use]
-    pub fn cure(&self) -> String {
+    pub fn mitigation(&self) -> String {
         self.mitigations.join(", or ")
     }
 
@@ -123,13 +123,13 @@ impl Reason {
     #[doc(hidden)]
     pub fn statement(self, kind: ClaimKind, count: u64, summary: String) -> Statement {
         Statement {
-            harm: kind,
+            kind,
             topic: None,
             group: None,
             count,
             at: None,
             what: summary,
-            cure: self.cure(),
+            mitigation: self.mitigation(),
             why: self.why,
             cause: self.cause,
             fixes: self.fixes,
@@ -148,7 +148,7 @@ impl From<Cause> for Reason {
 
 impl From<&Statement> for Reason {
     fn from(statement: &Statement) -> Reason {
-        let Statement { cause, why: text, fixes, cure: fix, .. } = statement.clone();
+        let Statement { cause, why: text, fixes, mitigation: fix, .. } = statement.clone();
         Reason { cause, why: text, fixes, mitigations: vec![fix] }
     }
 }

@@ -91,10 +91,10 @@ impl DeliveryReport {
 
     /// Reports records that were duplicated, or written after later records of the same producer.
     pub(super) fn misplaced(&self, end: &EndOfRun<'_>, logs: &Logs) -> Vec<Statement> {
-        let mut all = [end.checkers.doubled().clone(), end.checkers.overtaken().clone()];
+        let mut all = [end.checkers.duplicated().clone(), end.checkers.overtaken().clone()];
         // The checkers stop counting once a partition has lost committed records. A swarm causes
         // such losses on purpose, and a known Kafka issue makes the claim undecided instead.
-        let recounts = !end.scenario.swarm && end.checkers.holes().next().is_none();
+        let recounts = !end.scenario.swarm && end.checkers.known_issues().next().is_none();
         for (tp, log) in logs.iter().filter(|(_, log)| recounts && log.is_of_one_replica) {
             let id = self.id(tp).filter(|id| end.checkers.has_lost_records(*id));
             let Some(id) = id else { continue };
@@ -107,7 +107,7 @@ impl DeliveryReport {
             }
         }
         let mut statements = Vec::new();
-        for (kind, found) in [ClaimKind::Doubled, ClaimKind::Reordered].into_iter().zip(&all) {
+        for (kind, found) in [ClaimKind::Duplicated, ClaimKind::Reordered].into_iter().zip(&all) {
             for (topic, id) in &self.topics {
                 let matching: Vec<_> = found.iter().filter(|(it, _)| it.topic == *id).collect();
                 let Some((first, misplaced)) = matching.first() else { continue };
@@ -135,11 +135,11 @@ impl DeliveryReport {
                 let reason = Reason::new(Cause::ApplicationResend, text)
                     .advise(advice)
                     .fix_as("never resend an acknowledged record", once);
-                statements.push(written(reason, ClaimKind::Doubled, topic, records));
+                statements.push(written(reason, ClaimKind::Duplicated, topic, records));
             }
             let Some(records) = self.unacknowledged_copies(topic, logs) else { continue };
             let reason = if !end.scenario.producer.is_idempotent() {
-                retried(end, ClaimKind::Doubled, false)
+                retried(end, ClaimKind::Duplicated, false)
             } else if end.resent {
                 let text = format!(
                     "the application sent records again whose outcome was unknown; {uncovered}"
@@ -148,7 +148,7 @@ impl DeliveryReport {
             } else {
                 continue;
             };
-            statements.push(written(reason, ClaimKind::Doubled, topic, records));
+            statements.push(written(reason, ClaimKind::Duplicated, topic, records));
         }
         statements
     }
@@ -204,7 +204,7 @@ pub(super) fn written(
     records: Records,
 ) -> Statement {
     let Records { count, partition, offset } = records;
-    let verb = match kind == ClaimKind::Doubled {
+    let verb = match kind == ClaimKind::Duplicated {
         true => "more than once",
         false => "after later records of the same producer",
     };
@@ -230,7 +230,7 @@ pub(super) fn retried_by(
     let producer = section.config;
     if !producer.is_idempotent() {
         let setting = without_idempotence(producer);
-        if kind == ClaimKind::Doubled {
+        if kind == ClaimKind::Duplicated {
             let text = format!(
                 "the producer retried sends that got no response, and with {setting} brokers \
                  cannot detect the duplicates"
@@ -262,7 +262,7 @@ pub(super) fn retried_by(
         Reason::new(Cause::SequenceRestart, text)
             .advise("deduplicate by ID in consumers")
             .fix_as("use the Java client", java)
-    } else if kind == ClaimKind::Doubled && end.checkers.are_doubles_excused() {
+    } else if kind == ClaimKind::Duplicated && end.checkers.are_doubles_excused() {
         let text = "the network delivered a request twice (network.duplicate, which TCP never \
                    does), and the producer received only the response that rejected the copy";
         Reason::new(Cause::NetworkDuplicate, text).fix(Change::when(

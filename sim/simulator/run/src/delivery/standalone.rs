@@ -38,7 +38,7 @@ pub struct StandaloneConsumer {
     /// The offset ranges that it skipped at startup: partition, first offset and end offset.
     pub gaps: Vec<(TopicPartition, Offset, Offset)>,
     /// The number of records that it read again after a restart.
-    pub repeated: u64,
+    pub reprocessed: u64,
     /// The number of records that it read again because its position was truncated from the log.
     rewound: u64,
     /// The records that it has read, across restarts.
@@ -69,7 +69,7 @@ impl StandaloneConsumer {
             latency: Latency::default(),
             furthest: ByPartition::default(),
             gaps: Vec::new(),
-            repeated: 0,
+            reprocessed: 0,
             rewound: 0,
             read: ByPartition::default(),
             order: KeyOrder::default(),
@@ -105,7 +105,7 @@ impl StandaloneConsumer {
                 } else if is_rewound {
                     self.rewound += 1;
                 } else {
-                    self.repeated += 1;
+                    self.reprocessed += 1;
                 }
             }
             let furthest = self.furthest.entry(tp.clone()).or_default();
@@ -184,15 +184,18 @@ impl DeliveryReport {
             }
             let mut push = |count, reason: Reason| {
                 let summary = format!("{name} read {} again", counted(count, "record"));
-                statements.push(reason.statement(ClaimKind::Repeated, count, summary));
+                statements.push(reason.statement(ClaimKind::Reprocessed, count, summary));
             };
-            if consumer.repeated > 0 {
+            if consumer.reprocessed > 0 {
                 let text =
                     "it has no group and no committed offset, so it started over after each crash";
                 let members = format!("group.members={}", end.scenario.workload.consumers);
                 let group = Change::new([members, "group.commit=sync".into()], "");
                 let reason = Reason::new(Cause::NoGroup, text);
-                push(consumer.repeated, reason.fix_as("set a group.id and commit offsets", group));
+                push(
+                    consumer.reprocessed,
+                    reason.fix_as("set a group.id and commit offsets", group),
+                );
             }
             if consumer.rewound > 0 {
                 push(consumer.rewound, super::groups::truncated(end));

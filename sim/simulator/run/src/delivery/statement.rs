@@ -9,7 +9,7 @@ use super::{ms, seconds, thousands};
 /// One delivery problem, with its cause and its mitigation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Statement {
-    pub harm: ClaimKind,
+    pub kind: ClaimKind,
     pub topic: Option<String>,
     pub group: Option<String>,
     /// The number of affected records, or the duration in milliseconds for [`ClaimKind::Blocked`].
@@ -21,9 +21,9 @@ pub struct Statement {
     /// The cause: the setting that allows it, and the event that triggered it.
     pub why: String,
     /// The mitigation and its cost. Empty if there is none.
-    pub cure: String,
+    pub mitigation: String,
     /// A stable identifier of the kind of cause, such as `acks-1`. Two statements with the same
-    /// `harm` and `cause` describe the same failure.
+    /// `kind` and `cause` describe the same failure.
     pub cause: &'static str,
     /// The changes to the scenario that address this cause, most likely first. They are untested.
     pub fixes: Vec<Fix>,
@@ -48,14 +48,14 @@ impl Statement {
     pub fn json(&self) -> Value {
         let fixes = self.fixes.iter().map(|fix| json!({ "set": fix.set, "cost": fix.cost }));
         json!({
-            "kind": self.harm.name(),
+            "kind": self.kind.json_key(),
             "topic": self.topic,
             "group": self.group,
             "count": self.count,
             "simulated_ms": self.at.map(|at| ms(at.since(Instant::ZERO))),
             "what": self.what,
             "why": self.why,
-            "cure": self.cure,
+            "cure": self.mitigation,
             "cause": self.cause,
             "fixes": fixes.collect::<Vec<Value>>(),
         })
@@ -63,7 +63,7 @@ impl Statement {
 
     fn is_of(&self, scope: &Scope) -> bool {
         match scope {
-            Scope::Everybodys => true,
+            Scope::All => true,
             Scope::Topic(topic) => self.topic.as_ref() == Some(topic),
             Scope::Group(group) => self.group.as_ref() == Some(group),
         }
@@ -79,9 +79,9 @@ pub fn broken(
     statements: &[Statement],
 ) -> Option<(String, Option<Instant>)> {
     let worst = worst(claim, all, statements)?;
-    let allowed = match claim.most {
+    let allowed = match claim.max {
         0 => "none".into(),
-        max if claim.harm == ClaimKind::Blocked => format!("at most {}", seconds(max)),
+        max if claim.kind == ClaimKind::Blocked => format!("at most {}", seconds(max)),
         max => format!("at most {}", thousands(max)),
     };
     Some((format!("{}: {} (the scenario allows {allowed})", worst.what, worst.why), worst.at))
@@ -97,11 +97,11 @@ pub fn worst<'a>(
     // A claim for a specific topic or group overrides the general claim for that topic or group.
     let is_overridden = |it: &Statement| {
         let mut specific =
-            all.iter().filter(|other| other.harm == it.harm && other.whose != Scope::Everybodys);
-        claim.whose == Scope::Everybodys && specific.any(|other| it.is_of(&other.whose))
+            all.iter().filter(|other| other.kind == it.kind && other.scope != Scope::All);
+        claim.scope == Scope::All && specific.any(|other| it.is_of(&other.scope))
     };
-    let matching = statements.iter().filter(|it| it.harm == claim.harm && it.is_of(&claim.whose));
+    let matching = statements.iter().filter(|it| it.kind == claim.kind && it.is_of(&claim.scope));
     let matching = matching.filter(|it| !is_overridden(it));
-    let found = claim.harm.total(matching.clone().map(|statement| statement.count));
-    matching.max_by_key(|statement| statement.count).filter(|_| found > claim.most)
+    let found = claim.kind.total(matching.clone().map(|statement| statement.count));
+    matching.max_by_key(|statement| statement.count).filter(|_| found > claim.max)
 }

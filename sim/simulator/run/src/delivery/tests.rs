@@ -26,11 +26,11 @@ fn run_with(lines: &str, overrides: &[String]) -> Report {
     execute(&scenario, 1)
 }
 
-/// Returns the count and cause of the only statement about a harm.
+/// Returns the count and cause of the only statement of a kind.
 fn describe(report: &Report, kind: ClaimKind) -> Option<(u64, &str)> {
-    let mut matching = report.account.iter().filter(|statement| statement.harm == kind);
+    let mut matching = report.statements.iter().filter(|statement| statement.kind == kind);
     let found = matching.next().map(|statement| (statement.count, &*statement.why));
-    assert!(matching.next().is_none(), "{:?}", report.account);
+    assert!(matching.next().is_none(), "{:?}", report.statements);
     found
 }
 
@@ -66,7 +66,7 @@ after = "20s"
 do = ["end"]
 "#);
     let (count, text) = describe(&report, ClaimKind::Lost).unwrap_or_else(|| panic!("{report:?}"));
-    assert_eq!(count, 3, "{:?}", report.account);
+    assert_eq!(count, 3, "{:?}", report.statements);
     assert!(text.contains("min.insync.replicas=1") && text.contains("lost power"), "{text}");
     assert_eq!(report.verdict, Verdict::Held, "the scenario has no claims: {}", report.why);
 }
@@ -83,7 +83,7 @@ consumers = 2
 members = 2
 "#);
     assert_eq!(report.verdict, Verdict::Held, "{}", report.why);
-    assert_eq!(report.account, []);
+    assert_eq!(report.statements, []);
     let names: Vec<&str> = report.latencies.iter().map(|(name, _)| *name).collect();
     assert_eq!(names, ["send", "end-to-end"]);
     assert!(report.latencies.iter().all(|(_, it)| it.p50 > 0 && it.worst >= it.p99));
@@ -115,7 +115,7 @@ for = "1s"
         ("[claims]\nreprocessed = 0\ngroups.g.reprocessed = 100000", Verdict::Held),
     ] {
         let report = run(&format!("{claim}{crashes}"));
-        assert_eq!(report.verdict, verdict, "{claim:?}: {} {:?}", report.why, report.account);
+        assert_eq!(report.verdict, verdict, "{claim:?}: {} {:?}", report.why, report.statements);
     }
     let report = run(&format!("require = [\"rebalances <= 0\"]{crashes}"));
     assert_eq!(report.broken(), ["S2"], "{:?}", report.findings);
@@ -147,7 +147,7 @@ after = "60s"
 do = ["end"]
 "#);
     let (count, text) = describe(&report, ClaimKind::Skipped).expect("40 records were never read");
-    assert_eq!(count, 40, "{:?}", report.account);
+    assert_eq!(count, 40, "{:?}", report.statements);
     assert!(text.contains("DeleteRecords"), "{text}");
 }
 
@@ -185,6 +185,6 @@ do = ["end"]
 "#);
     let (count, text) =
         describe(&report, ClaimKind::Blocked).unwrap_or_else(|| panic!("{report:?}"));
-    assert!((50_000..80_000).contains(&count), "{:?}", report.account);
+    assert!((50_000..80_000).contains(&count), "{:?}", report.statements);
     assert!(text.contains("read_committed") && text.contains("p1"), "{text}");
 }

@@ -34,9 +34,9 @@ impl DeliveryReport {
 
     /// Names the clients that a claim needs and the scenario lacks.
     fn without_clients(&self, end: &EndOfRun<'_>, claim: &Claim) -> Option<&'static str> {
-        match claim.harm {
+        match claim.kind {
             ClaimKind::Skipped
-            | ClaimKind::Repeated
+            | ClaimKind::Reprocessed
             | ClaimKind::Aborted
             | ClaimKind::Misordered => {
                 let reason =
@@ -51,27 +51,29 @@ impl DeliveryReport {
                 let reason = "it counts only the records of producers; raise workload.producers";
                 self.producers.is_empty().then_some(reason)
             }
-            ClaimKind::Lost | ClaimKind::Doubled | ClaimKind::Fenced | ClaimKind::Blocked => None,
+            ClaimKind::Lost | ClaimKind::Duplicated | ClaimKind::Fenced | ClaimKind::Blocked => {
+                None
+            }
         }
     }
 
     /// Describes what the run failed to observe for a claim.
     fn unobserved(&self, end: &EndOfRun<'_>, logs: &Logs, claim: &Claim) -> Option<String> {
-        let covers = |topic: &TopicName| match &claim.whose {
+        let covers = |topic: &TopicName| match &claim.scope {
             Scope::Topic(name) => **topic == **name,
-            Scope::Everybodys | Scope::Group(_) => true,
+            Scope::All | Scope::Group(_) => true,
         };
         let unwritten = || {
             let mut parts = self.written.parts.keys();
-            (!parts.any(|(topic, _)| covers(topic))).then(|| match &claim.whose {
+            (!parts.any(|(topic, _)| covers(topic))).then(|| match &claim.scope {
                 Scope::Topic(name) => format!("no send of a producer or feed to {name} succeeded"),
-                Scope::Everybodys | Scope::Group(_) => "no send succeeded".into(),
+                Scope::All | Scope::Group(_) => "no send succeeded".into(),
             })
         };
         let readers = || {
-            self.readers().filter(|reader| match &claim.whose {
+            self.readers().filter(|reader| match &claim.scope {
                 Scope::Group(name) => reader.group == Some(name),
-                Scope::Everybodys | Scope::Topic(_) => true,
+                Scope::All | Scope::Topic(_) => true,
             })
         };
         let unread = || {
@@ -80,11 +82,11 @@ impl DeliveryReport {
         };
         let has_sent = !self.written.senders.is_empty() || !self.written.abandoned.is_empty();
         let unsent = || (!has_sent && end.waiting.is_empty()).then(|| "nothing was sent".into());
-        match claim.harm {
+        match claim.kind {
             ClaimKind::Lost => unwritten()
                 .or_else(|| self.unverifiable_partition(end, logs, &covers))
                 .or_else(|| self.untracked_output(end, &covers)),
-            ClaimKind::Doubled => unwritten()
+            ClaimKind::Duplicated => unwritten()
                 .filter(|_| !end.checkers.output_topics().iter().any(covers))
                 .or_else(|| self.suspended(end, &covers))
                 .or_else(|| uncounted_output(end, &covers)),
@@ -93,7 +95,7 @@ impl DeliveryReport {
             ClaimKind::Skipped => {
                 unread().or_else(|| readers().find_map(|it| self.at_risk(end, &it)))
             }
-            ClaimKind::Repeated => unread(),
+            ClaimKind::Reprocessed => unread(),
             ClaimKind::Aborted => unread()
                 .or_else(|| self.suspended(end, &covers))
                 .or_else(|| readers().find_map(|reader| self.incomplete(end, logs, &reader))),
@@ -101,7 +103,7 @@ impl DeliveryReport {
                 let reason = "no processed record had a key; raise workload.keys";
                 (!readers().any(|reader| reader.order.has_keys())).then(|| reason.into())
             }),
-            ClaimKind::Blocked if matches!(claim.whose, Scope::Group(_)) => unread(),
+            ClaimKind::Blocked if matches!(claim.scope, Scope::Group(_)) => unread(),
             ClaimKind::Blocked => unsent(),
             ClaimKind::Fenced => None,
         }
@@ -189,7 +191,7 @@ impl DeliveryReport {
 
     /// Describes a known Kafka issue after which a partition was no longer checked.
     fn suspended(&self, end: &EndOfRun<'_>, covers: &dyn Fn(&TopicName) -> bool) -> Option<String> {
-        let (issue, _) = end.checkers.holes().next()?;
+        let (issue, _) = end.checkers.known_issues().next()?;
         let mut partitions = self.written.parts.keys().filter(|(topic, _)| covers(topic));
         let (topic, partition) = partitions
             .find(|tp| self.id(tp).is_some_and(|id| end.checkers.has_lost_records(id)))?;

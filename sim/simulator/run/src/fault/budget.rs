@@ -19,9 +19,9 @@ use super::Survivors;
 /// Returns whether the fault budget is enabled. Without it, any fault can happen and only safety is
 /// checked. A swarm disables it for a quarter of its seeds.
 #[must_use]
-pub fn atlas_on(scenario: &Scenario, seed: Seed) -> bool {
+pub fn has_fault_budget(scenario: &Scenario, seed: Seed) -> bool {
     let mut rng = seed.stream("atlas", 0, 0);
-    scenario.atlas.on.unwrap_or_else(|| !scenario.swarm || !rng.chance(1, 4))
+    scenario.fault_budget.on.unwrap_or_else(|| !scenario.swarm || !rng.chance(1, 4))
 }
 
 /// Returns whether the scenario limits the losses of a topic with one replica. The budget would
@@ -29,10 +29,10 @@ pub fn atlas_on(scenario: &Scenario, seed: Seed) -> bool {
 fn tests_single_replica(scenario: &Scenario) -> bool {
     let mut single = scenario.topics.iter().filter(|topic| topic.replication_factor == 1);
     single.any(|topic| {
-        let mut claims = scenario.claims.iter().filter(|claim| claim.harm == ClaimKind::Lost);
-        claims.any(|claim| match &claim.whose {
+        let mut claims = scenario.claims.iter().filter(|claim| claim.kind == ClaimKind::Lost);
+        claims.any(|claim| match &claim.scope {
             Scope::Topic(name) => **name == *topic.name,
-            Scope::Everybodys | Scope::Group(_) => true,
+            Scope::All | Scope::Group(_) => true,
         })
     })
 }
@@ -67,10 +67,10 @@ impl DataLoss {
 impl Survivors<'_> {
     /// Returns whether the budget allows one more process with this role to be unavailable.
     pub(super) fn may_take_down(&self, process: ProcessId) -> bool {
-        if !self.faults.atlas_on {
+        if !self.faults.has_fault_budget {
             return true;
         }
-        let budget = &self.view.scenario.atlas;
+        let budget = &self.view.scenario.fault_budget;
         let cluster = self.view.cluster;
         let role = cluster.who(process).role;
         let limit = match role {
@@ -122,7 +122,7 @@ impl Survivors<'_> {
         process: ProcessId,
         allows: impl Fn(&PartitionImage, bool) -> bool,
     ) -> bool {
-        if !self.faults.atlas_on {
+        if !self.faults.has_fault_budget {
             return true;
         }
         let Some(node) = self.view.cluster.node(process) else { return true };

@@ -34,9 +34,9 @@ impl Survivors<'_> {
     #[must_use]
     pub fn choose_core(&self, [mut brokers, controllers]: [Vec<ProcessId>; 2]) -> Vec<ProcessId> {
         let faults = self.faults;
-        let budget = &self.view.scenario.atlas;
+        let budget = &self.view.scenario.fault_budget;
         // The stabilization phase needs all servers.
-        if !self.view.scenario.phases.calm.is_zero() {
+        if !self.view.scenario.phases.stabilization.is_zero() {
             return self.view.cluster.everybody().filter(|one| !faults.is_out(*one)).collect();
         }
         brokers.retain(|broker| faults.is_gone(*broker) || !faults.is_out(*broker));

@@ -33,8 +33,8 @@ impl Survivors<'_> {
     fn minority(&self, rng: &mut Rng) -> Vec<ProcessId> {
         let mut inside = Vec::new();
         let cluster = self.view.cluster;
-        let budget = &self.view.scenario.atlas;
-        let limits = match self.faults.atlas_on {
+        let budget = &self.view.scenario.fault_budget;
+        let limits = match self.faults.has_fault_budget {
             true => [(Role::Broker, budget.brokers), (Role::Controller, budget.controllers)],
             false => [(Role::Broker, cluster.brokers), (Role::Controller, cluster.controllers)],
         };

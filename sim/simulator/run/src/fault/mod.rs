@@ -17,7 +17,7 @@ mod topics;
 use seedlog::time::Duration;
 
 pub use aim::{DELAY_PREFIX, Risk};
-pub use budget::{DataLoss, atlas_on};
+pub use budget::{DataLoss, has_fault_budget};
 pub use core_set::draw_order;
 pub use source::Source;
 pub(crate) use topics::deletable_offset;
@@ -34,7 +34,7 @@ const ROUND_TRIPS_NANOS: u64 = 20_000_000;
 #[derive(Clone, Debug)]
 pub struct Faults {
     /// Whether the fault budget is enabled.
-    pub atlas_on: bool,
+    pub has_fault_budget: bool,
     pub sources: Vec<Source>,
     /// Whether sources still begin and end faults.
     pub are_active: bool,
@@ -71,7 +71,7 @@ impl Faults {
     pub fn new(scenario: &Scenario, seed: Seed) -> Self {
         let first = scenario.cluster.brokers;
         Faults {
-            atlas_on: atlas_on(scenario, seed),
+            has_fault_budget: has_fault_budget(scenario, seed),
             sources: source::sources(scenario, seed),
             are_active: true,
             data_loss: DataLoss::default(),
@@ -199,8 +199,8 @@ impl Faults {
     pub fn begin_next(&mut self, index: usize, view: View<'_>) -> Task {
         let mut source = self.sources[index].clone();
         let planned = Survivors { view, faults: self }.plan(index, &mut source);
-        if planned.is_none() && self.atlas_on && source.begun == 0 && !source.was_blocked {
-            let faults = &Faults { atlas_on: false, ..self.clone() };
+        if planned.is_none() && self.has_fault_budget && source.begun == 0 && !source.was_blocked {
+            let faults = &Faults { has_fault_budget: false, ..self.clone() };
             let unlimited =
                 Survivors { view, faults }.plan(index, &mut self.sources[index].clone());
             source.was_blocked = unlimited.is_some();

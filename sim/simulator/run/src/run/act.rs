@@ -222,7 +222,7 @@ impl Run {
         if let Some(trace) = &mut self.watch.trace {
             trace.action(&self.world, &action.to_string());
         }
-        if self.watch.chronicle.is_some() || self.watch.diagram.is_some() {
+        if self.watch.timeline.is_some() || self.watch.diagram.is_some() {
             let action = &self.evaluator().named(action);
             let text = self.script.resolve(action.to_string(), &self.cluster);
             // The lifecycle event of the process adds the row for a start.
@@ -233,7 +233,7 @@ impl Run {
             // After a crash of the sender, a delay has nothing to release.
             let is_void = matches!(action, Action::Release(name, _)
                 if name.starts_with(DELAY_PREFIX) && self.held.count(name, &self.world) == 0);
-            if !is_void && let Some(timeline) = &mut self.watch.chronicle {
+            if !is_void && let Some(timeline) = &mut self.watch.timeline {
                 timeline.action(&self.world, action, text);
             }
         }
@@ -317,7 +317,7 @@ impl Run {
     }
 
     fn heal_everything(&mut self) {
-        if let Some(delivery) = &mut self.watch.account {
+        if let Some(delivery) = &mut self.watch.delivery {
             delivery.healed(self.world.now());
         }
         self.links.heal_all(&self.faults.gone, &self.cluster, &mut self.world);

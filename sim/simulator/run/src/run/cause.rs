@@ -41,7 +41,8 @@ pub(super) fn of_invariant(
             format!("the scenario turns on the bugs {}", ids.join(", ")),
         );
     }
-    if let Some((issue, _)) = report.holes.first().filter(|_| !scenario.violates.is_empty()) {
+    if let Some((issue, _)) = report.known_issues.first().filter(|_| !scenario.violates.is_empty())
+    {
         return Reason::new(
             Cause::KnownIssue,
             format!("Apache Kafka has this issue: {}", issue.steps()),
@@ -60,8 +61,9 @@ pub(super) fn of_invariant(
         return group_stall.cloned().unwrap_or_else(|| no_progress(scenario, report));
     }
     if finding.is_of_applications() || finding.property == Property::Check(Check::StaleRead) {
-        let kinds = [ClaimKind::Repeated, ClaimKind::Skipped, ClaimKind::Aborted];
-        let statements = report.account.iter().filter(|statement| kinds.contains(&statement.harm));
+        let kinds = [ClaimKind::Reprocessed, ClaimKind::Skipped, ClaimKind::Aborted];
+        let statements =
+            report.statements.iter().filter(|statement| kinds.contains(&statement.kind));
         return match statements.max_by_key(|statement| statement.count) {
             Some(statement) => after(statement, "the likely trigger is that"),
             None => Reason::new(
@@ -87,10 +89,10 @@ pub(super) fn of_invariant(
 fn no_progress(scenario: &Scenario, report: &Report) -> Reason {
     let lasts = |wait: &&Statement| {
         let end = wait.at.map(|from| millis(from.since(Instant::ZERO)).unsigned_abs() + wait.count);
-        wait.harm == ClaimKind::Blocked
+        wait.kind == ClaimKind::Blocked
             && end.is_some_and(|end| end + 1 >= report.simulated_ms.unsigned_abs())
     };
-    match report.account.iter().filter(lasts).max_by_key(|wait| wait.count) {
+    match report.statements.iter().filter(lasts).max_by_key(|wait| wait.count) {
         Some(statement) => after(statement, "clients did not finish in time:"),
         None if scenario.phases.liveness < scenario.recovery_time() => Reason::new(
             Cause::ShortLiveness,

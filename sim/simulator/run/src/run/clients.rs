@@ -18,10 +18,10 @@ impl Watch {
     }
 
     fn forward(&mut self, event: &ClientEvent, now: Instant) {
-        if let Some(timeline) = &mut self.chronicle {
+        if let Some(timeline) = &mut self.timeline {
             timeline.client_did(event, now);
         }
-        if let Some(delivery) = &mut self.account {
+        if let Some(delivery) = &mut self.delivery {
             delivery.client_did(event, now);
         }
         let Some(checkers) = &mut self.checkers else { return };
@@ -75,7 +75,7 @@ impl Watch {
 
     /// Records in the delivery report that processes were isolated or reconnected.
     pub fn cut_off(&mut self, processes: &[ProcessId], is_cut: bool, world: &World<Process>) {
-        let Some(delivery) = &mut self.account else { return };
+        let Some(delivery) = &mut self.delivery else { return };
         for process in processes {
             delivery.cut_off((*process, world.name(*process)), is_cut, world.now());
         }
@@ -83,7 +83,7 @@ impl Watch {
 
     /// Prunes deleted records from the delivery report, to bound its memory use.
     pub fn tidy(&mut self, now: Instant) {
-        if let (Some(delivery), Some(checkers)) = (&mut self.account, &self.checkers) {
+        if let (Some(delivery), Some(checkers)) = (&mut self.delivery, &self.checkers) {
             delivery.tidy(checkers, now);
         }
     }

@@ -30,13 +30,13 @@ const NETWORK: [Fault; 9] = [
 impl RunView<'_> {
     /// Returns the statements of the delivery report. Empty if the run has no checkers.
     #[must_use]
-    pub fn account(&self) -> Vec<Statement> {
+    pub fn statements(&self) -> Vec<Statement> {
         self.summary().statements
     }
 
     /// Returns the delivery report. Empty if the run has no checkers.
     pub(super) fn summary(&self) -> Summary {
-        let (Some(delivery), Some(checkers)) = (&self.watch.account, &self.watch.checkers) else {
+        let (Some(delivery), Some(checkers)) = (&self.watch.delivery, &self.watch.checkers) else {
             return Summary::default();
         };
         let view = self.view;
@@ -45,8 +45,8 @@ impl RunView<'_> {
             let nodes = partition.into_iter().flat_map(|partition| partition.replicas.iter());
             nodes.filter_map(|node| view.process(*node)).collect()
         };
-        let claims = view.scenario.claims.iter().filter(|claim| claim.harm == ClaimKind::Blocked);
-        let least = claims.map(|claim| Duration::from_millis(claim.most)).min();
+        let claims = view.scenario.claims.iter().filter(|claim| claim.kind == ClaimKind::Blocked);
+        let least = claims.map(|claim| Duration::from_millis(claim.max)).min();
         let producers = self.workload.producers.iter();
         let waiting = producers.filter_map(|producer| {
             Some((view.world.name(producer.process).clone(), producer.waits_since()?))

@@ -17,13 +17,13 @@ use seedlog_invariants::{
 pub fn checkers(scenario: &Scenario, cluster: &Cluster) -> Checkers {
     let mut checkers = Checkers::new(check_settings(scenario, cluster));
     if !scenario.violates.is_empty() {
-        checkers.show_holes();
+        checkers.show_known_issues();
     }
     if scenario.clock.skew.high() > Duration::ZERO || scenario.clock.drift_ppm.high > 0 {
         checkers.doubt_clocks();
     }
     for app in &scenario.apps {
-        if app.promise() == DeliveryGuarantee::AtMostOnce {
+        if app.guarantee() == DeliveryGuarantee::AtMostOnce {
             checkers.watch_set_backs(&app.group);
         }
         checkers.watch(Box::new(Counted::new(app)));
@@ -38,16 +38,16 @@ pub fn checkers(scenario: &Scenario, cluster: &Cluster) -> Checkers {
 /// offset.
 fn readers(scenario: &Scenario) -> Vec<Pipeline> {
     let from_start = scenario.consumer.auto_offset_reset == OffsetReset::Earliest;
-    let promises = |group: &&GroupWork| {
+    let has_guarantee = |group: &&GroupWork| {
         let auto = group.automatic && group.commit == CommitMode::Auto;
         auto && from_start && group.commits_what_is_done(&scenario.consumer)
     };
-    let Some(group) = scenario.group.as_ref().filter(promises) else { return Vec::new() };
+    let Some(group) = scenario.group.as_ref().filter(has_guarantee) else { return Vec::new() };
     let reader = |topic: &Topic| Pipeline {
         input: topic.name.clone(),
         output: "".into(),
         group: Arc::clone(&group.id),
-        promise: DeliveryGuarantee::AtLeastOnce,
+        guarantee: DeliveryGuarantee::AtLeastOnce,
         ordered: false,
         function: None,
     };
@@ -59,7 +59,7 @@ fn readers(scenario: &Scenario) -> Vec<Pipeline> {
 fn achievable(pipeline: Pipeline, inputs: &ProducerConfig, outputs: &ProducerConfig) -> Pipeline {
     let once = inputs.is_idempotent();
     let safe = outputs.acks == AcksSetting::All;
-    let guarantee = match pipeline.promise {
+    let guarantee = match pipeline.guarantee {
         DeliveryGuarantee::AtMostOnce if once => DeliveryGuarantee::AtMostOnce,
         DeliveryGuarantee::AtLeastOnce if safe => DeliveryGuarantee::AtLeastOnce,
         DeliveryGuarantee::ExactlyOnce if once => DeliveryGuarantee::ExactlyOnce,
@@ -69,7 +69,7 @@ fn achievable(pipeline: Pipeline, inputs: &ProducerConfig, outputs: &ProducerCon
         | DeliveryGuarantee::AtLeastOnce => DeliveryGuarantee::Nothing,
     };
     let ordered = pipeline.ordered && once && outputs.is_idempotent();
-    Pipeline { promise: guarantee, ordered, ..pipeline }
+    Pipeline { guarantee, ordered, ..pipeline }
 }
 
 /// Returns how long a transaction may stay open: the scenario's longest transaction timeout plus
@@ -93,7 +93,7 @@ fn check_settings(scenario: &Scenario, cluster: &Cluster) -> CheckSettings {
     let pipelines = pipelines.chain(readers(scenario));
     CheckSettings {
         voters: voters.collect(),
-        promises: ProducerGuarantees {
+        guarantees: ProducerGuarantees {
             // With any other setting, a batch that may already be in the log is resent with a new
             // sequence number.
             no_duplicates: idempotent
@@ -114,6 +114,6 @@ fn check_settings(scenario: &Scenario, cluster: &Cluster) -> CheckSettings {
         reset: scenario.consumer.auto_offset_reset,
         transaction_limit: transaction_limit(scenario),
         pipelines: pipelines.collect(),
-        duties: scenario.apps.iter().filter_map(|app| app.kind.duty(app)).collect(),
+        specs: scenario.apps.iter().filter_map(|app| app.kind.processing_spec(app)).collect(),
     }
 }

@@ -10,7 +10,7 @@ use crate::rows::{row, unwrapped_row};
 /// Formats one row for each known issue that a run triggered.
 #[must_use]
 pub fn of_run(report: &Report) -> String {
-    let rows = report.holes.iter().map(|(issue, count)| {
+    let rows = report.known_issues.iter().map(|(issue, count)| {
         let name = issue.name();
         let times = counted(*count, "time");
         let steps = issue.steps();
@@ -25,7 +25,7 @@ pub fn of_run(report: &Report) -> String {
 pub fn of_sweep(reports: &[Report]) -> String {
     let mut text = String::new();
     for issue in KnownIssue::ALL {
-        let has_issue = |report: &&Report| report.holes.iter().any(|(it, _)| it == issue);
+        let has_issue = |report: &&Report| report.known_issues.iter().any(|(it, _)| it == issue);
         let mut affected = reports.iter().filter(has_issue);
         if let Some(first) = affected.next() {
             let runs = counted(1 + affected.map(|_| 1).sum::<u64>(), "run");

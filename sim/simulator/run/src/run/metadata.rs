@@ -56,7 +56,7 @@ impl Metadata {
         for fault in self.compare(applied, &image) {
             world.count(fault);
         }
-        if let Some(delivery) = &mut watch.account
+        if let Some(delivery) = &mut watch.delivery
             && image.names != self.image.names
         {
             delivery.updated(&image);

@@ -151,7 +151,7 @@ impl Run {
         }
         Timer::Boot.set(&mut world, Instant::ZERO);
         let conformance =
-            (with_checkers && scenario.conduct).then(|| Conformance::new(&scenario, &world));
+            (with_checkers && scenario.conformance).then(|| Conformance::new(&scenario, &world));
         let scenario = match scenario.reconfigured.is_empty() {
             true => scenario,
             false => Arc::new(scenario.with_weakest_settings()),
@@ -191,7 +191,7 @@ impl Run {
         let scenario = recording.scenario()?;
         let mut run = Run::new(&scenario, recording.seed, true);
         run.faults.sources.clear();
-        run.faults.atlas_on = recording.atlas_on;
+        run.faults.has_fault_budget = recording.has_fault_budget;
         for (at, _) in &recording.decisions {
             Timer::Replay.set(&mut run.world, *at);
         }
@@ -222,7 +222,7 @@ impl Run {
     #[must_use]
     pub fn quick(mut self) -> Run {
         self.world.skip_digest();
-        if !self.scenario.conduct && !self.scenario.is_wide() {
+        if !self.scenario.conformance && !self.scenario.is_wide() {
             self.world.set_self_checks(Some(QUICK_SELF_CHECKS));
         }
         self

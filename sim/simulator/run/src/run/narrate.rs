@@ -11,15 +11,20 @@ impl Run {
     /// Starts recording timelines. Does nothing if recording has already started.
     pub fn narrate(&mut self) {
         let groups = self.scenario.apps.iter().map(|app| Arc::clone(&app.group)).collect();
-        self.watch.story.get_or_insert_with(|| AppTimeline::new(groups));
-        self.watch.chronicle.get_or_insert_with(|| Timeline::new(self.cluster.clone()));
+        self.watch.app_timeline.get_or_insert_with(|| AppTimeline::new(groups));
+        self.watch.timeline.get_or_insert_with(|| Timeline::new(self.cluster.clone()));
     }
 
     /// Returns at most `max` lines that led to a finding. Without a finding, returns the faults
     /// and their effects. The faults whose indexes are in `needed` have the highest priority.
     #[must_use]
-    pub fn story(&self, finding: Option<&Finding>, needed: &[usize], max: usize) -> Vec<Line> {
-        let (Some(timeline), Some(app_timeline)) = (&self.watch.chronicle, &self.watch.story)
+    pub fn failure_timeline(
+        &self,
+        finding: Option<&Finding>,
+        needed: &[usize],
+        max: usize,
+    ) -> Vec<Line> {
+        let (Some(timeline), Some(app_timeline)) = (&self.watch.timeline, &self.watch.app_timeline)
         else {
             return Vec::new();
         };

@@ -125,14 +125,14 @@ impl RunView<'_> {
     /// Describes a group that a record blocks by crashing its members.
     pub fn poisoned(&self) -> Option<String> {
         let group = self.view.scenario.group.as_ref()?;
-        let is_poisoned = self.watch.account.as_ref()?.is_poisoned();
+        let is_poisoned = self.watch.delivery.as_ref()?.is_poisoned();
         is_poisoned.then(|| format!("group {} has not processed all records", group.id))
     }
 
     /// Returns whether some readers are behind, and all of those still get new records. They are
     /// slower than the producers, which violates nothing.
     pub fn is_only_lagging(&self) -> bool {
-        let Some(delivery) = &self.watch.account else { return false };
+        let Some(delivery) = &self.watch.delivery else { return false };
         let scenario = self.view.scenario;
         let now = self.view.world.now();
         let expected = self.expected_reads();
@@ -269,7 +269,7 @@ impl RunView<'_> {
     pub fn idle_app(&self) -> Option<String> {
         let view = self.view;
         let scenario = self.view.scenario;
-        let mut required = scenario.require.iter().chain(&scenario.atlas.require);
+        let mut required = scenario.require.iter().chain(&scenario.fault_budget.require);
         let required = required.find(|required| required.name.starts_with("processed"));
         if required.is_some_and(|required| required.at_least == 0) {
             return None;
@@ -279,8 +279,8 @@ impl RunView<'_> {
         let has_worked = |app: &AppTable| self.watch.apps.has_worked(app);
         // Without a fault budget, faults may block all input of an application. That is accepted if
         // another application processed records.
-        let is_cut_off =
-            !self.survivors.faults.atlas_on && scenario.apps.iter().any(|app| has_worked(app));
+        let is_cut_off = !self.survivors.faults.has_fault_budget
+            && scenario.apps.iter().any(|app| has_worked(app));
         let mut idle = scenario.apps.iter().filter(|app| !has_worked(app));
         idle.find_map(|app| {
             let last = |part: &Part| checkers.last_visible(view.id(part)?);

@@ -36,7 +36,7 @@ pub enum Phase {
         probes: Probes,
     },
     /// The stabilization phase: clients keep working, and the cluster must become stable.
-    Calm {
+    Stabilization {
         until: Instant,
     },
     /// Producers have stopped, and consumers read to the end.
@@ -112,7 +112,7 @@ impl Run {
                 }
             }
             Phase::Liveness { until, probes } => self.tick_liveness(until, probes),
-            Phase::Calm { until } => self.tick_stabilization(until),
+            Phase::Stabilization { until } => self.tick_stabilization(until),
             Phase::Drain { until } => self.tick_drain(until),
             Phase::Over => return,
         }
@@ -156,7 +156,7 @@ impl Run {
     }
 
     fn begin_safety(&mut self) {
-        if let Some(timeline) = &mut self.watch.chronicle {
+        if let Some(timeline) = &mut self.watch.timeline {
             timeline.booted();
         }
         let network = draw_network(&self.scenario, &mut self.world);
@@ -198,12 +198,12 @@ impl Run {
     fn end_safety(&mut self) {
         self.faults.stop();
         self.watch.apps.took(self.scenario.phases.safety, self.world.now());
-        let can_heal = self.faults.atlas_on && self.survivors().have_quorum();
+        let can_heal = self.faults.has_fault_budget && self.survivors().have_quorum();
         if self.scenario.phases.liveness == Duration::ZERO || !can_heal {
             self.phase = Phase::Over;
             return;
         }
-        if let Some(timeline) = &mut self.watch.chronicle {
+        if let Some(timeline) = &mut self.watch.timeline {
             timeline.healed(&self.world);
         }
         self.heal_core();
@@ -280,13 +280,14 @@ impl Run {
         let is_whole = self.faults.gone.is_empty() && self.faults.data_loss.lost_voters.is_empty();
         if let Some(conformance) = &mut self.watch.conformance
             && is_whole
-            && !phases.calm.is_zero()
+            && !phases.stabilization.is_zero()
         {
             conformance.instability = Some((now, String::new()));
             let on = self.scenario.workload.automatic;
             let is_replay = self.decisions.is_replaying();
             self.workload.set_sending(on, is_replay, &mut self.world);
-            self.phase = Phase::Calm { until: now + phases.liveness + phases.calm };
+            self.phase =
+                Phase::Stabilization { until: now + phases.liveness + phases.stabilization };
         }
     }
 
@@ -295,18 +296,19 @@ impl Run {
         let phases = self.scenario.phases;
         let last =
             self.watch.conformance.as_ref().and_then(|conformance| conformance.instability.clone());
-        let last = last.filter(|(at, _)| now.since(*at) < phases.calm).map(|(_, text)| text);
+        let last =
+            last.filter(|(at, _)| now.since(*at) < phases.stabilization).map(|(_, text)| text);
         let instability = last.or_else(|| unsettled(self.view()));
         if instability.is_some() && now < until {
             return;
         }
         if let Some(checkers) = &mut self.watch.checkers {
-            let calm = print_duration(phases.calm);
+            let stabilization = print_duration(phases.stabilization);
             let within = print_duration(phases.liveness);
-            checkers.expect(Check::Calm, instability.is_none(), || {
+            checkers.expect(Check::Stabilization, instability.is_none(), || {
                 format!(
-                    "the cluster was not stable for {calm} at any time within {within}; last \
-                     problem: {}",
+                    "the cluster was not stable for {stabilization} at any time within {within}; \
+                     last problem: {}",
                     instability.unwrap_or_default()
                 )
             });
@@ -360,8 +362,9 @@ impl Run {
     /// Elects the missing leaders of the coordinators' topics. A run may not need them, so this
     /// applies only in the second half of a phase, once in each [`PROBE`] interval.
     fn repair_internal_topics(&mut self) {
-        let (Phase::Liveness { until, .. } | Phase::Calm { until } | Phase::Drain { until }) =
-            self.phase
+        let (Phase::Liveness { until, .. }
+        | Phase::Stabilization { until }
+        | Phase::Drain { until }) = self.phase
         else {
             return;
         };
@@ -399,7 +402,7 @@ impl Run {
     fn report_stall(&mut self, mut missing: String) {
         if self
             .watch
-            .account
+            .delivery
             .as_ref()
             .is_some_and(|it| it.is_throttling(&self.scenario, self.world.now()))
         {
@@ -456,7 +459,7 @@ impl Run {
             return self.final_checks(false);
         }
         // Sends with acks=0 are complete even if the broker has not read them yet.
-        let delivery = self.watch.account.as_ref();
+        let delivery = self.watch.delivery.as_ref();
         if delivery.is_some_and(|it| it.has_muted_sends(self.world.now())) {
             if is_over {
                 self.final_checks(false);

@@ -29,7 +29,7 @@ pub struct Recording {
     /// [`set_timed_delays`](seedlog_world::World::set_timed_delays).
     pub delays: Option<u64>,
     /// Whether the fault budget was enabled.
-    pub atlas_on: bool,
+    pub has_fault_budget: bool,
     /// Faults and sends.
     pub decisions: Vec<(Instant, Action)>,
     /// The random outcomes for single messages, disks and records.
@@ -101,7 +101,7 @@ impl Recording {
             place: self.file.clone(),
             key: "drawn".into(),
             what: message,
-            cure: "record the run again".into(),
+            fix: "record the run again".into(),
         })?;
         Ok(Arc::new(scenario))
     }
@@ -123,7 +123,7 @@ impl Recording {
         if let Some(delays) = self.delays {
             let _ = writeln!(out, "delays = {}", quoted(&delays.to_string()));
         }
-        let _ = writeln!(out, "atlas = {}", self.atlas_on);
+        let _ = writeln!(out, "atlas = {}", self.has_fault_budget);
         let _ = writeln!(out, "set = [{}]", list(&self.overrides));
         let drawn = self.drawn.iter().map(|(key, value)| format!("{key}={value}"));
         let _ = writeln!(out, "drawn = [{}]", list(&drawn.collect::<Vec<String>>()));
@@ -186,7 +186,7 @@ impl Recording {
             drawn,
             seed,
             delays,
-            atlas_on: has_budget,
+            has_fault_budget: has_budget,
             decisions: decisions(&mut root, &names)?,
             chances: Arc::new(chances(&mut root, &names, &Cluster::of(&scenario))?),
             checkpoints: checkpoints(&mut root)?,

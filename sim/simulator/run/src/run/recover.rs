@@ -14,10 +14,10 @@ impl Run {
     pub fn recover(&mut self, crashed: &Crashed, time: Duration) {
         self.refresh_metadata();
         let survives = self.survivors().survive(crashed);
-        self.faults.atlas_on &= survives;
+        self.faults.has_fault_budget &= survives;
         let scenario = Arc::make_mut(&mut self.scenario);
-        scenario.atlas.brokers = 0;
-        scenario.atlas.controllers = 0;
+        scenario.fault_budget.brokers = 0;
+        scenario.fault_budget.controllers = 0;
         scenario.phases.safety = time;
         // The scenario's own liveness time may only cover its planned faults.
         if !scenario.phases.liveness.is_zero() {

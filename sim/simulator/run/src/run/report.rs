@@ -116,7 +116,7 @@ impl Finding {
     /// Returns whether the finding violates a claim of this kind.
     #[must_use]
     pub fn violates(&self, kind: ClaimKind) -> bool {
-        matches!(&self.bound, Some(Bound::Claim(claim)) if claim.harm == kind)
+        matches!(&self.bound, Some(Bound::Claim(claim)) if claim.kind == kind)
     }
 
     /// Returns whether a conformance check reports the finding, which need not break any guarantee.
@@ -193,7 +193,7 @@ pub struct Report {
     /// The settings that were drawn from the seed.
     pub drawn: Vec<(String, String)>,
     /// Whether the fault budget was enforced. If not, only safety was checked.
-    pub atlas_on: bool,
+    pub has_fault_budget: bool,
     pub faults: Vec<(String, u64)>,
     /// The number of permanent faults that were blocked because they would exceed the fault budget.
     pub held_back: u64,
@@ -201,10 +201,10 @@ pub struct Report {
     pub checks: Vec<(Check, Count)>,
     pub sometimes: Vec<(String, u64)>,
     /// The known Kafka issues that occurred, with their counts.
-    pub holes: Vec<(KnownIssue, u64)>,
+    pub known_issues: Vec<(KnownIssue, u64)>,
     pub findings: Vec<Finding>,
     /// The delivery report.
-    pub account: Vec<Statement>,
+    pub statements: Vec<Statement>,
     /// The lines of the delivery report that no claim limits.
     pub notes: Vec<Note>,
     /// The longest time in which a client had work but made no progress, however short. It
@@ -251,14 +251,14 @@ impl RunView<'_> {
             controllers: coverage.controllers,
             counters: self.counters(),
             drawn: scenario.drawn.clone(),
-            atlas_on: self.survivors.faults.atlas_on,
+            has_fault_budget: self.survivors.faults.has_fault_budget,
             faults: faults.map(|(fault, count)| (fault.name().to_string(), count)).collect(),
             checks: Vec::new(),
             sometimes: coverage.reached().map(|(it, count)| (it.name().into(), count)).collect(),
             held_back: self.survivors.faults.sources.iter().map(|source| source.held_back).sum(),
-            holes: Vec::new(),
+            known_issues: Vec::new(),
             findings: ending.findings.clone(),
-            account: std::mem::take(&mut summary.statements),
+            statements: std::mem::take(&mut summary.statements),
             notes: std::mem::take(&mut summary.notes),
             longest_stall: summary.longest_stall,
             diagnosis: None,
@@ -267,7 +267,7 @@ impl RunView<'_> {
             is_scripted: !scenario.steps.is_empty(),
         };
         if let Some(checkers) = &self.watch.checkers {
-            report.holes.extend(checkers.holes());
+            report.known_issues.extend(checkers.known_issues());
             report.checks.extend(Check::ALL.iter().map(|check| (*check, checkers.count(*check))));
             report.findings.extend(checkers.violations().iter().map(|violation| Finding {
                 property: Property::Check(violation.check),
@@ -314,7 +314,7 @@ impl RunView<'_> {
     }
 
     fn latencies(&self) -> Vec<(&'static str, Percentiles)> {
-        let all = self.watch.account.iter().flat_map(DeliveryReport::latencies);
+        let all = self.watch.delivery.iter().flat_map(DeliveryReport::latencies);
         all.filter_map(|(name, percentiles)| Some((name, percentiles?))).collect()
     }
 
@@ -328,9 +328,9 @@ impl RunView<'_> {
         };
         let mut findings = Vec::new();
         for claim in claims {
-            if let Some((detail, at)) = delivery::broken(claim, claims, &report.account) {
+            if let Some((detail, at)) = delivery::broken(claim, claims, &report.statements) {
                 let mut finding = finding(Bound::Claim(claim.clone()), detail, at);
-                finding.subject.is_loss = claim.harm == ClaimKind::Lost;
+                finding.subject.is_loss = claim.kind == ClaimKind::Lost;
                 findings.push(finding);
             }
         }
@@ -354,12 +354,15 @@ impl RunView<'_> {
             return Some((finding.property.code().into(), reason));
         }
         let mut claims = scenario.claims.iter();
-        Some(match claims.find_map(|it| delivery::worst(it, &scenario.claims, &report.account)) {
-            Some(statement) => (statement.harm.key().into(), statement.into()),
-            None => {
-                (finding.property.code().into(), Reason::new(Cause::Limit, finding.detail.clone()))
-            }
-        })
+        Some(
+            match claims.find_map(|it| delivery::worst(it, &scenario.claims, &report.statements)) {
+                Some(statement) => (statement.kind.key().into(), statement.into()),
+                None => (
+                    finding.property.code().into(),
+                    Reason::new(Cause::Limit, finding.detail.clone()),
+                ),
+            },
+        )
     }
 
     fn judge(&self, ending: &Ending, summary: &Summary, report: &mut Report) {
@@ -389,7 +392,7 @@ impl RunView<'_> {
             return Some(reason.clone());
         }
         let survivable: &[Requirement] =
-            if report.atlas_on { &scenario.atlas.require } else { &[] };
+            if report.has_fault_budget { &scenario.fault_budget.require } else { &[] };
         for Requirement { name, at_least, .. } in scenario.require.iter().chain(survivable) {
             let count = report.count(name);
             if count < *at_least {
@@ -473,7 +476,7 @@ impl Report {
     /// Returns the total of one kind in the delivery report.
     #[doc(hidden)]
     pub fn total(&self, kind: ClaimKind) -> u64 {
-        kind.total(self.account.iter().filter(|it| it.harm == kind).map(|it| it.count))
+        kind.total(self.statements.iter().filter(|it| it.kind == kind).map(|it| it.count))
     }
 
     /// Returns the distinct codes of the violated invariants.
@@ -571,9 +574,10 @@ impl Report {
         let latencies = self.latencies.iter().map(|(name, it)| {
             (*name, json!({ "p50_ms": it.p50, "p99_ms": it.p99, "worst_ms": it.worst }))
         });
+        let issues = self.known_issues.iter().map(|(issue, count)| (issue.name(), *count));
         let notes = self.notes.iter().map(|it| json!({ "kind": it.kind, "text": it.text }));
         json!({
-            "account": Value::from_iter(self.account.iter().map(Statement::json)),
+            "account": Value::from_iter(self.statements.iter().map(Statement::json)),
             "notes": Value::from_iter(notes),
             "cause": self.cause(),
             "longest_stall_ms": self.longest_stall_ms(),
@@ -593,11 +597,11 @@ impl Report {
             "controllers": self.controllers,
             "counters": Value::from_iter(self.counters.clone()),
             "drawn": Value::from_iter(self.drawn.clone()),
-            "atlas": self.atlas_on,
+            "atlas": self.has_fault_budget,
             "faults": Value::from_iter(self.faults.clone()),
             "checks": Value::from_iter(checks),
             "sometimes": Value::from_iter(self.sometimes.clone()),
-            "holes": Value::from_iter(self.holes.iter().map(|(it, count)| (it.name(), *count))),
+            "holes": Value::from_iter(issues),
             "violations": Value::from_iter(violations),
             "repro": self.repro.to_string(),
         })

@@ -46,7 +46,7 @@ impl Run {
         run.disks = Disks::new(disk, &run.cluster);
         run.watch.cluster = run.cluster.clone();
         run.watch.arrivals = Some(Vec::new());
-        if let Some(delivery) = &mut run.watch.account {
+        if let Some(delivery) = &mut run.watch.delivery {
             delivery.is_served = true;
         }
         run
@@ -56,7 +56,7 @@ impl Run {
     pub fn set_wall_clock(&mut self, now: Timestamp) {
         let epoch_ms = now.0 - self.simulated_ms();
         self.world.set_epoch(epoch_ms);
-        if let Some(delivery) = &mut self.watch.account {
+        if let Some(delivery) = &mut self.watch.delivery {
             delivery.set_epoch(epoch_ms);
         }
     }
@@ -110,7 +110,7 @@ impl Run {
         if let Some(diagram) = &mut self.watch.diagram {
             diagram.action(&self.world, ActionClass::Fault, text);
         }
-        if let Some(timeline) = &mut self.watch.chronicle {
+        if let Some(timeline) = &mut self.watch.timeline {
             timeline.injected(&self.world, text);
         }
     }
@@ -130,7 +130,7 @@ impl Run {
         judged: &[ClaimKind],
     ) -> Report {
         let mut simulated = Scenario::clone(&self.scenario);
-        simulated.claims.retain(|claim| !judged.contains(&claim.harm));
+        simulated.claims.retain(|claim| !judged.contains(&claim.kind));
         let view = View { scenario: &simulated, ..self.view() };
         let mut summary = RunView { view, ..self.judge() }.summary();
         summary.statements.splice(..0, statements);

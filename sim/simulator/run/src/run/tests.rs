@@ -202,7 +202,7 @@ fn a_process_cut_off_from_the_core_is_fully_isolated() {
 fn a_swarm_draws_the_fault_budget_unless_the_scenario_sets_it() {
     let off = |more: &str| {
         let (scenario, _) = scenario(more);
-        (0..40).filter(|seed| !crate::fault::atlas_on(&scenario, Seed(*seed))).count()
+        (0..40).filter(|seed| !crate::fault::has_fault_budget(&scenario, Seed(*seed))).count()
     };
     assert_eq!(off(""), 0);
     let drawn = off("swarm = true");
@@ -216,7 +216,7 @@ fn without_a_fault_budget_only_safety_is_checked() {
     for on in [true, false] {
         let (scenario, _) = scenario(&format!("[fault-budget]\non = {on}"));
         let report = execute(&scenario, 1);
-        assert_eq!((report.atlas_on, report.verdict), (on, Verdict::Held));
+        assert_eq!((report.has_fault_budget, report.verdict), (on, Verdict::Held));
         // J8 (every record was read) is checked only after the liveness phase.
         assert_eq!(report.count("check.J8") > 0, on);
     }

@@ -33,8 +33,8 @@ pub struct Watch {
     pub checkers: Option<Checkers>,
     pub(crate) conformance: Option<Conformance>,
     pub trace: Option<Trace>,
-    pub story: Option<AppTimeline>,
-    pub chronicle: Option<Timeline>,
+    pub app_timeline: Option<AppTimeline>,
+    pub timeline: Option<Timeline>,
     pub diagram: Option<Diagram>,
     pub names: Names,
     /// The calls that returned in the last step.
@@ -50,7 +50,7 @@ pub struct Watch {
     /// The progress of applications.
     pub apps: Progress,
     /// The data for the delivery report. `None` if checks are disabled.
-    pub account: Option<DeliveryReport>,
+    pub delivery: Option<DeliveryReport>,
     /// What the driver of a served run has not collected yet. `None` in other runs.
     pub(super) arrivals: Option<Vec<Arrival>>,
 }
@@ -78,8 +78,8 @@ impl Watch {
             checkers,
             conformance: None,
             trace: None,
-            story: None,
-            chronicle: None,
+            app_timeline: None,
+            timeline: None,
             diagram: None,
             names: Names::default(),
             returned: Vec::new(),
@@ -89,7 +89,7 @@ impl Watch {
             marks: Coverage::default(),
             coordinators: Coordinators::default(),
             apps: Progress::default(),
-            account: delivery,
+            delivery,
             arrivals: None,
         }
     }
@@ -143,11 +143,11 @@ impl Observer<Process> for Watch {
             cold_path();
             trace.delivered(world, process, input);
         }
-        if let Some(timeline) = &mut self.story {
+        if let Some(timeline) = &mut self.app_timeline {
             cold_path();
             timeline.delivered(world, process, self.cluster.who(process), input);
         }
-        if let Some(timeline) = &mut self.chronicle {
+        if let Some(timeline) = &mut self.timeline {
             cold_path();
             timeline.delivered(world, process, input);
         }
@@ -189,7 +189,7 @@ impl Observer<Process> for Watch {
                 self.marks.count(event);
                 self.coordinators.observe(process, event);
                 self.apps.noted(event, world.now());
-                if let (Some(delivery), Some(checkers)) = (&mut self.account, &self.checkers) {
+                if let (Some(delivery), Some(checkers)) = (&mut self.delivery, &self.checkers) {
                     delivery.noted(process, event, world, checkers);
                 }
             }
@@ -198,11 +198,11 @@ impl Observer<Process> for Watch {
             cold_path();
             trace.effects(world, process, effects);
         }
-        if let Some(timeline) = &mut self.story {
+        if let Some(timeline) = &mut self.app_timeline {
             cold_path();
             timeline.effects(world, process, self.cluster.who(process), effects);
         }
-        if let Some(timeline) = &mut self.chronicle {
+        if let Some(timeline) = &mut self.timeline {
             cold_path();
             timeline.effects(world, process, effects);
         }
@@ -233,16 +233,16 @@ impl Observer<Process> for Watch {
         if let Some(trace) = &mut self.trace {
             trace.lifecycle(world, process, change);
         }
-        if let Some(timeline) = &mut self.story {
+        if let Some(timeline) = &mut self.app_timeline {
             timeline.lifecycle(world, process, change);
         }
-        if let Some(timeline) = &mut self.chronicle {
+        if let Some(timeline) = &mut self.timeline {
             timeline.lifecycle(world, process, change);
         }
         if let Some(diagram) = &mut self.diagram {
             diagram.lifecycle(world, process, change);
         }
-        if let Some(delivery) = &mut self.account {
+        if let Some(delivery) = &mut self.delivery {
             delivery.lifecycle((process, world.name(process)), change, world.now());
             if change == Lifecycle::Halted && world.disk(process).has_overflowed() {
                 delivery.disk_filled((process, world.name(process)), world.now());

@@ -37,7 +37,7 @@ impl RareCalls {
     #[must_use]
     pub fn new(scenario: &Scenario, seed: Seed, process: ProcessId) -> Self {
         RareCalls {
-            ratio: scenario.workload.whims,
+            ratio: scenario.workload.rare_calls,
             until: Instant::ZERO + scenario.phases.safety,
             rng: seed.stream("whims", u64::from(process.0), 0),
             undo: None,

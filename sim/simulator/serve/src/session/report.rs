@@ -31,7 +31,7 @@ impl SessionReport {
             format!("{} acknowledged", thousands(report.acked)),
             format!("{} fetched", thousands(report.consumed)),
             print::total(report, ClaimKind::Lost),
-            print::total(report, ClaimKind::Doubled),
+            print::total(report, ClaimKind::Duplicated),
             print::total(report, ClaimKind::Skipped),
         ]
     }
@@ -65,7 +65,7 @@ impl Session {
         let clients = || self.clients.known.values();
         let mut judged = Vec::new();
         if clients().any(|client| client.acked > 0) {
-            judged.extend([ClaimKind::Lost, ClaimKind::Doubled]);
+            judged.extend([ClaimKind::Lost, ClaimKind::Duplicated]);
         }
         if clients().any(|client| client.fetched > 0) {
             judged.push(ClaimKind::Skipped);
@@ -86,7 +86,7 @@ impl Session {
             "acknowledged": report.acked,
             "fetched": report.consumed,
             "lost": report.total(ClaimKind::Lost),
-            "duplicated": report.total(ClaimKind::Doubled),
+            "duplicated": report.total(ClaimKind::Duplicated),
             "skipped": report.total(ClaimKind::Skipped),
             "commits_past_fetch": findings.commits_past_fetch,
             "open_transactions": findings.open_transactions,

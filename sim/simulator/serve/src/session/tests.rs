@@ -215,7 +215,7 @@ fn a_write_that_only_a_crashed_leader_had_is_reported_as_lost() {
     assert_eq!(client.total("lost"), 0);
     client.wait(10_000);
     assert_eq!(client.total("lost"), 1);
-    assert_eq!(client.session.report("").report.account[0].cause, "acks-1");
+    assert_eq!(client.session.report("").report.statements[0].cause, "acks-1");
 }
 
 #[test]

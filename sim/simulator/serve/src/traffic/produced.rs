@@ -296,7 +296,7 @@ impl Partition {
         let reason = Reason::new(Cause::Retry, text).advise(fix);
         let topic = Some(self.topic.to_string());
         let at = Some(first.at);
-        Some(Statement { topic, at, ..reason.statement(ClaimKind::Doubled, count, summary) })
+        Some(Statement { topic, at, ..reason.statement(ClaimKind::Duplicated, count, summary) })
     }
 }
 

@@ -20,7 +20,7 @@ impl AppKind for CopyKind {
             input: input.clone(),
             output: table.output[0].clone(),
             group: table.group.clone(),
-            promise: table.promise(),
+            guarantee: table.guarantee(),
             ordered: table.config.ordered,
             function: Some(std::convert::identity),
         };

@@ -246,7 +246,7 @@ impl Deployment {
             None if let Some(given) = self.conflicting(&key) => {
                 Error { place: at(&given.entry, "").place, ..error }
             }
-            Some(given) => Error { cure: error.cure, ..at(&given.entry, &error.what) },
+            Some(given) => Error { fix: error.fix, ..at(&given.entry, &error.what) },
             None => {
                 let names: Vec<&str> = self.files().into_iter().map(|(name, _)| name).collect();
                 Error { place: names.join(", "), ..error }

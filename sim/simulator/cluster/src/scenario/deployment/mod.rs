@@ -144,7 +144,7 @@ fn input(path: &Path) -> Result<Input, Error> {
 fn load(name: &str) -> Result<Option<Vec<u8>>, seedlog_config_files::Error> {
     let path = Path::new(name);
     let bytes = path.is_file().then(|| read_bytes(path, MAX_BYTES, "make it readable"));
-    bytes.transpose().map_err(|Error { place: file, what: message, cure: fix, .. }| {
+    bytes.transpose().map_err(|Error { place: file, what: message, fix, .. }| {
         seedlog_config_files::Error { file, line: None, message, fix }
     })
 }
@@ -152,7 +152,7 @@ fn load(name: &str) -> Result<Option<Vec<u8>>, seedlog_config_files::Error> {
 fn from_syntax(error: seedlog_config_files::Error) -> Error {
     let seedlog_config_files::Error { file, line, message, fix } = error;
     let location = line.map_or(file.clone(), |line| format!("{file}:{line}"));
-    Error { place: location, key: String::new(), what: message, cure: fix }
+    Error { place: location, key: String::new(), what: message, fix }
 }
 
 /// Creates a message about an entry.
@@ -254,7 +254,7 @@ impl Deployment {
             let is_plain = content.format == Format::Properties;
             if is_plain && let Some((entry, suggestion)) = plain::misspelled(content) {
                 let error = at(entry, "Kafka ignores a name that is spelled this way");
-                return Err(Error { cure: format!("write {suggestion}"), ..error });
+                return Err(Error { fix: format!("write {suggestion}"), ..error });
             } else if scopes.is_empty() && (is_plain || !self.configures_anything()) {
                 let file = &content.names[0];
                 let message =
@@ -363,7 +363,7 @@ impl Deployment {
             Value::Secret | Value::Unresolved(_) => {
                 let mut warning = at(entry, "has no known value");
                 if let Value::Unresolved(variable) = &entry.value {
-                    warning.cure = format!("pass --var {variable}=VALUE");
+                    warning.fix = format!("pass --var {variable}=VALUE");
                 }
                 let kind = UnreadKind::UnknownValue;
                 self.add_unread(Unread::new(&entry.origin, scope, name, warning, kind));
@@ -424,7 +424,7 @@ impl Deployment {
         });
         let is_kafkas = Section::ALL.iter().any(|section| section.class(client, name).is_some());
         let is_passed_on = entry.scope != Scope::Flat;
-        let warning = |message| Error { cure: hint.unwrap_or_default(), ..at(entry, message) };
+        let warning = |message| Error { fix: hint.unwrap_or_default(), ..at(entry, message) };
         if is_kafkas && is_passed_on {
             self.notes.warn(&warning("has no effect here"));
         } else if may_affect_delivery(name) || plain::ends_with_setting(name) {

@@ -213,10 +213,10 @@ impl Unread {
             ClaimKind::Lost => self.effect == Effect::Anything,
             ClaimKind::Skipped => self.effect != Effect::Sending,
             ClaimKind::Failed
-            | ClaimKind::Doubled
+            | ClaimKind::Duplicated
             | ClaimKind::Reordered
             | ClaimKind::Unflushed => self.effect != Effect::Reading,
-            ClaimKind::Repeated
+            ClaimKind::Reprocessed
             | ClaimKind::Fenced
             | ClaimKind::Blocked
             | ClaimKind::Aborted

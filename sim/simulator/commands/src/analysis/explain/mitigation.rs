@@ -123,14 +123,14 @@ impl Mitigation<'_> {
 /// Returns the untested fixes for one violation of a run.
 fn candidates(report: &Report, finding: &Finding) -> Vec<Fix> {
     let mut statements: Vec<_> =
-        report.account.iter().filter(|it| finding.violates(it.harm)).collect();
+        report.statements.iter().filter(|it| finding.violates(it.kind)).collect();
     if !statements.is_empty() {
         statements.sort_by_key(|it| std::cmp::Reverse(it.count));
         return statements.into_iter().flat_map(|it| it.fixes.clone()).collect();
     }
     let family = finding.property.family();
     // A script assertion or a limit on a counter can be about any delivery problem.
-    let others = report.account.iter().filter(|_| family == Family::Scenario);
+    let others = report.statements.iter().filter(|_| family == Family::Scenario);
     let fallback = FALLBACK.iter().filter(|(_, families)| families.contains(&family));
     let fallback = fallback.map(|(set, _)| Fix { set: vec![(*set).into()], cost: String::new() });
     report.fixes().iter().chain(others.flat_map(|it| &it.fixes)).cloned().chain(fallback).collect()

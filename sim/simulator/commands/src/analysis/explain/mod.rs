@@ -166,7 +166,8 @@ pub fn explain(whole: &Recording, options: &Options) -> Result<Explained, crate:
     let available = options.lines.saturating_sub(explained.print().lines().count() + 1);
     let available = if finding.is_some() { available.max(TIMELINE) } else { available };
     let needed = explained.faults.iter().filter(|fault| fault.is_needed).map(|fault| fault.number);
-    explained.timeline = ended.story(finding, &needed.collect::<Vec<usize>>(), available);
+    explained.timeline =
+        ended.failure_timeline(finding, &needed.collect::<Vec<usize>>(), available);
     if let Some((finding, (_, budget))) = finding.zip(options.fixes.as_ref()) {
         let bar = bar(0, "{bar:40} {pos} of {len} branches");
         let run = explained.run.clone();
@@ -185,7 +186,7 @@ fn short_name(finding: &Finding) -> String {
 
 /// Returns the faults of a run, each with the result of the run without it.
 fn faults(run: &Run, ended: &Run, failure: Option<&Failure>) -> Vec<Fault> {
-    let all = ended.watch.chronicle.as_ref().map_or(&[][..], |timeline| timeline.faults());
+    let all = ended.watch.timeline.as_ref().map_or(&[][..], |timeline| timeline.faults());
     let mut tried: Vec<(usize, &Line)> = all.iter().enumerate().collect();
     match failure {
         Some(_) => tried.reverse(),

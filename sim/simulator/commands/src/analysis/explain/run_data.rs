@@ -102,7 +102,7 @@ impl RunData {
         focus: Option<&Finding>,
     ) -> RunData {
         let diagram = run.watch.diagram.take().expect("it was set before the run");
-        let timeline = run.watch.chronicle.as_ref().expect("it was set before the run");
+        let timeline = run.watch.timeline.as_ref().expect("it was set before the run");
         let named = |text: String| run.watch.names.apply(text);
         let name = run.cluster.everybody().map(|process| run.cluster.who(process));
         let mut shown = RunData {
@@ -130,7 +130,7 @@ impl RunData {
             let row = shown.row_of(line);
             shown.events[row].notes.push(named(line.what.clone()));
         }
-        let select = || run.story(finding, &[], execute::STORY);
+        let select = || run.failure_timeline(finding, &[], execute::TIMELINE_LINES);
         for line in lines.map_or_else(select, <[Line]>::to_vec) {
             let event = shown.row_of(&line);
             let Line { at, who: name, what: text, .. } = line;
@@ -257,7 +257,7 @@ impl RunData {
 /// Returns the first lines of the delivery report if the run has no violation.
 fn happened(report: &Report) -> Vec<String> {
     const MAX_LINES: usize = 4;
-    let statements = report.account.iter().filter(|_| !report.is_red()).take(MAX_LINES);
+    let statements = report.statements.iter().filter(|_| !report.is_red()).take(MAX_LINES);
     statements.map(|statement| format!("{}: {}", statement.what, statement.why)).collect()
 }
 

@@ -108,7 +108,7 @@ fn tables(recording: &Recording) -> Result<BTreeMap<String, Table>, Error> {
         };
         tables.insert(name, table);
     }
-    if !recording.atlas_on {
+    if !recording.has_fault_budget {
         let keys = vec![("on".into(), "false".into())];
         tables.insert("fault-budget".into(), Table { keys, ..Table::default() });
     }

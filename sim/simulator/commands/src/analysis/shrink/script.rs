@@ -66,7 +66,7 @@ fn remove_randomness(draft: &mut Draft, small: &Recording, run: &Run) {
     if !limits.is_empty() {
         draft.tables[0].set("require", &format!("[{}]", limits.join(", ")));
     }
-    if !small.atlas_on {
+    if !small.has_fault_budget {
         draft.set("fault-budget", "on", "false");
     }
     for network in draft.tables.iter_mut().filter(|table| table.name == "network") {

@@ -101,7 +101,7 @@ fn run_all(jobs: &[Job], args: &SweepArgs) -> (Vec<Report>, Vec<Outcome>) {
 fn delivery_report(reports: &[Report]) -> String {
     let mut kinds: BTreeMap<(&str, ClaimKind), Vec<(u64, &Report)>> = BTreeMap::new();
     for report in reports {
-        for kind in report.account.iter().map(|it| it.harm).collect::<BTreeSet<_>>() {
+        for kind in report.statements.iter().map(|it| it.kind).collect::<BTreeSet<_>>() {
             kinds.entry((&report.scenario, kind)).or_default().push((report.total(kind), report));
         }
     }
@@ -118,8 +118,8 @@ fn delivery_report(reports: &[Report]) -> String {
             ClaimKind::Lost
             | ClaimKind::Failed
             | ClaimKind::Skipped
-            | ClaimKind::Repeated
-            | ClaimKind::Doubled
+            | ClaimKind::Reprocessed
+            | ClaimKind::Duplicated
             | ClaimKind::Unflushed
             | ClaimKind::Aborted
             | ClaimKind::Misordered

@@ -35,7 +35,7 @@ claims.unflushed = 0"#;
     assert_fixed(lines, "unflushed", "linger", "linger.ms=3000", "producer.linger.ms=0");
     let closed = run_with(lines, &run(lines).fixes()[1].set);
     let stops = (closed.count("fault.shutdown"), closed.count("fault.crash"));
-    assert_eq!((closed.verdict, stops), (Verdict::Held, (1, 0)), "{:?}", closed.account);
+    assert_eq!((closed.verdict, stops), (Verdict::Held, (1, 0)), "{:?}", closed.statements);
 }
 
 #[test]
@@ -108,7 +108,7 @@ step = [{ after = "2s", do = ["crash [b3, b4]", "abandon [b3, b4]"] }, { after =
 claims.lost = 0"#;
     let fix = "topics.0.assignments=[[3,4,1]]";
     assert_fixed(lines, "lost", "replicas-removed", "never came back", fix);
-    assert!(run(lines).account[0].cure.starts_with("move the replicas first"));
+    assert!(run(lines).statements[0].mitigation.starts_with("move the replicas first"));
 }
 
 #[test]
@@ -177,7 +177,7 @@ claims.skipped = 0"#
         );
         let text = limit.replace(' ', "");
         assert_fixed(&lines, "skipped", cause, &text, &format!("topics.0.config.{fix}"));
-        assert!(!run(&lines).account[0].cure.contains("member"), "there is one partition");
+        assert!(!run(&lines).statements[0].mitigation.contains("member"), "there is one partition");
     }
 }
 

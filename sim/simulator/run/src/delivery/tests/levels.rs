@@ -86,7 +86,7 @@ fn assert_no_violation(cases: Range<u64>) {
         let scenario = scenario.unwrap_or_else(|error| panic!("{set:?}: {error}"));
         let report = execute(&Arc::new(scenario), case);
         // Every suggested fix must be valid as well.
-        for fix in report.account.iter().flat_map(|statement| &statement.fixes) {
+        for fix in report.statements.iter().flat_map(|statement| &statement.fixes) {
             let fixed = Scenario::parse("levels.toml", SCENARIO, &[&set[..], &fix.set].concat());
             assert!(fixed.is_ok(), "{set:?} {fix:?}: {fixed:?}");
         }

@@ -70,7 +70,7 @@ broker.min.insync.replicas = 3
 workload.every = "100ms"
 broker.broker.session.timeout.ms = 4000
 step = [{ after = "1s", do = "shutdown b1" }, { after = "2s", do = "start b1" }]"#);
-    assert_eq!((report.verdict, &report.account[..]), (Verdict::Held, &[][..]));
+    assert_eq!((report.verdict, &report.statements[..]), (Verdict::Held, &[][..]));
     assert!((2_000..10_000).contains(&report.longest_stall_ms()), "{:?}", report.longest_stall);
     assert!(report.notes[0].text.contains("than min.insync.replicas=3 for"), "{:?}", report.notes);
 }

@@ -55,8 +55,8 @@ pub(crate) fn longest_delay(scenario: &Scenario) -> Duration {
         timeouts.extend([consumer.request_timeout, consumer.session_timeout]);
         timeouts.push(consumer.max_poll_interval);
     }
-    let stalls = scenario.claims.iter().filter(|claim| claim.harm == ClaimKind::Blocked);
-    let stalls = stalls.map(|claim| Duration::from_millis(claim.most) / 20);
+    let stalls = scenario.claims.iter().filter(|claim| claim.kind == ClaimKind::Blocked);
+    let stalls = stalls.map(|claim| Duration::from_millis(claim.max) / 20);
     timeouts
         .into_iter()
         .map(|timeout| timeout / 3)

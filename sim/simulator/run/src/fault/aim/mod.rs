@@ -102,7 +102,7 @@ pub(crate) struct Context<'a> {
 impl Context<'_> {
     /// Returns whether a risk threatens a claim of the scenario.
     fn is_claimed(&self, risk: Risk) -> bool {
-        self.survivors.view.scenario.claims.iter().any(|claim| risk.can_violate(claim.harm))
+        self.survivors.view.scenario.claims.iter().any(|claim| risk.can_violate(claim.kind))
     }
 }
 

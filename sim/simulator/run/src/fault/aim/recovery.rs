@@ -28,7 +28,7 @@ struct ElectionDelays {
 
 fn claims_order(cx: &Context<'_>) -> bool {
     let mut claims = cx.survivors.view.scenario.claims.iter();
-    claims.any(|claim| matches!(claim.harm, ClaimKind::Reordered | ClaimKind::Misordered))
+    claims.any(|claim| matches!(claim.kind, ClaimKind::Reordered | ClaimKind::Misordered))
 }
 
 impl Aim {

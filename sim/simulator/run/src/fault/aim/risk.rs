@@ -69,15 +69,15 @@ impl Risk {
 
     /// Returns whether a fault at this risk is the usual way to violate a claim.
     pub(super) fn can_violate(self, claim: ClaimKind) -> bool {
-        use ClaimKind::{Doubled, Failed, Lost, Reordered, Repeated, Skipped, Unflushed};
+        use ClaimKind::{Duplicated, Failed, Lost, Reordered, Reprocessed, Skipped, Unflushed};
         matches!(
             (self, claim),
             (Risk::UnreplicatedRecords, Lost)
-                | (Risk::UnconfirmedRecords, Doubled)
-                | (Risk::UnsentResponse(Api::Produce), Doubled | Failed | Reordered)
-                | (Risk::AwaitedResponse(Api::Produce), Doubled | Failed)
+                | (Risk::UnconfirmedRecords, Duplicated)
+                | (Risk::UnsentResponse(Api::Produce), Duplicated | Failed | Reordered)
+                | (Risk::AwaitedResponse(Api::Produce), Duplicated | Failed)
                 | (Risk::UnsentRequest(Api::Produce), Lost | Unflushed)
-                | (Risk::UnsentRequest(Api::OffsetCommit), Repeated)
+                | (Risk::UnsentRequest(Api::OffsetCommit), Reprocessed)
                 | (Risk::AwaitedResponse(Api::OffsetCommit), Skipped)
         )
     }

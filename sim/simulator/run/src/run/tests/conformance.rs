@@ -47,7 +47,7 @@ fn a_process_that_ignores_a_setting_fails_a_conformance_check() {
             it.broker.high_watermark_checkpoint_interval = Duration::ZERO
         }),
         ("D9", &["producer.linger.ms=1000"], |it| it.producer.batch_size = 1),
-        ("D10", &[], |it| it.phases.calm = Duration::ZERO),
+        ("D10", &[], |it| it.phases.stabilization = Duration::ZERO),
         ("D11", &["consumer.group.protocol=consumer"], |it| {
             it.broker.group_consumer_session_timeout = Duration::ZERO
         }),
