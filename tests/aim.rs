@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use seedlog::time::{Duration, Instant};
 use seedlog_sim::Simulation;
-use seedlog_sim::command::{execute, finish, record, replay};
+use seedlog_sim::execute::{execute, finish, record};
+use seedlog_sim::replay::replay;
 use seedlog_sim::run::{Recording, Run, Verdict};
 use seedlog_sim::scenario::Scenario;
 use seedlog_sim::scenario::script::{Action, ProcessAct};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use seedlog_sim::command::execute;
+use seedlog_sim::execute::execute;
 use seedlog_sim::run::Report;
 use seedlog_sim::scenario::Scenario;
 use seedlog_sim::scenario::claims::ClaimKind;

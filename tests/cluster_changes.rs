@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use seedlog_sim::command::execute;
+use seedlog_sim::execute::execute;
 use seedlog_sim::run::{Report, Verdict};
 use seedlog_sim::scenario::Scenario;
 use seedlog_sim::scenario::claims::ClaimKind;

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use seedlog_sim::command::execute;
+use seedlog_sim::execute::execute;
 use seedlog_sim::run::Verdict;
 use seedlog_sim::scenario::{Error, Scenario};
 

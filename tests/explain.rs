@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use seedlog::defect::Defect;
 use seedlog_sim::check::rule;
-use seedlog_sim::command::{around, execute};
+use seedlog_sim::execute::{around, execute};
 use seedlog_sim::run::Run;
 use seedlog_sim::scenario::Scenario;
 use serde_json::Value;

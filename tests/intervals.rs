@@ -6,7 +6,7 @@ use seedlog::config::{
     AdminConfig, AppConfig, BrokerConfig, ConsumerConfig, ControllerConfig, ProducerConfig,
     QuorumConfig,
 };
-use seedlog_sim::command::execute;
+use seedlog_sim::execute::execute;
 use seedlog_sim::run::Verdict;
 use seedlog_sim::scenario::Scenario;
 

@@ -6,7 +6,9 @@ use std::mem::discriminant;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-use seedlog_sim::command::{USAGE, replay, run};
+use seedlog_sim::command::run;
+use seedlog_sim::print::USAGE;
+use seedlog_sim::replay::replay;
 use seedlog_sim::run::{Recording, Run, Verdict};
 use seedlog_sim::scenario::Scenario;
 use serde_json::Value;

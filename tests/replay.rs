@@ -4,7 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use seedlog_sim::command::{record, replay};
+use seedlog_sim::execute::record;
+use seedlog_sim::replay::replay;
 use seedlog_sim::run::{Recording, Report, Run};
 use seedlog_sim::scenario::Scenario;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use seedlog_sim::Simulation;
-use seedlog_sim::command::execute;
+use seedlog_sim::execute::execute;
 use seedlog_sim::run::Verdict;
 use seedlog_sim::scenario::Scenario;
 

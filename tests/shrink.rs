@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use seedlog::defect::Defect;
 use seedlog_sim::check::Property;
-use seedlog_sim::command::{execute, finish};
+use seedlog_sim::execute::{execute, finish};
 use seedlog_sim::run::{Recording, Report, Run, Verdict};
 use seedlog_sim::scenario::Scenario;
 

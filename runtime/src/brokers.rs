@@ -23,28 +23,22 @@ impl Brokers {
     ///
     /// # Errors
     /// Returns an error if no ports are free or startup times out.
-    pub async fn start(count: u16) -> Result<Self, String> {
+    pub async fn start(count: u16) -> Result<Self, NodeError> {
         let ports = Ports { host: Ipv4Addr::LOCALHOST.into(), first: free(count)?, http: None };
         let config = defaults(count);
         let options = BrokerOptions { config, settings: Settings::default(), racks: Vec::new() };
         let mut cluster =
             Cluster::start(count, 1, ports, options, Hosting::Shared, None, None).await?;
         match tokio::time::timeout(STARTUP_TIMEOUT, cluster.ready()).await {
-            Ok(ready) => Ok(ready.map(|()| Brokers(cluster))?),
-            Err(_) => Err("timed out waiting for the brokers to start".to_owned()),
+            Ok(ready) => ready.map(|()| Brokers(cluster)),
+            Err(_) => Err(NodeError::StartupTimeout),
         }
     }
 
-    /// Returns client settings for the brokers in `KAFKA_BROKERS`. If the environment names no
-    /// brokers, starts three and returns them too.
-    ///
-    /// # Errors
-    /// Returns an error if the environment is invalid or the brokers fail to start.
-    pub async fn at_hand() -> Result<(Option<Self>, Config), String> {
-        Brokers::unless_named_in(Config::new().environment()?).await
-    }
-
-    pub(crate) async fn unless_named_in(config: Config) -> Result<(Option<Self>, Config), String> {
+    /// Returns `config` if it names brokers. Otherwise starts three, and returns them too.
+    pub(crate) async fn unless_named_in(
+        config: Config,
+    ) -> Result<(Option<Self>, Config), NodeError> {
         if config.names("bootstrap.servers") {
             return Ok((None, config));
         }
@@ -68,8 +62,8 @@ impl Brokers {
     ///
     /// # Errors
     /// Returns an error if its port is in use.
-    pub async fn restart(&mut self, broker: usize) -> Result<(), String> {
-        Ok(self.0.start_broker(broker).await?)
+    pub async fn restart(&mut self, broker: usize) -> Result<(), NodeError> {
+        self.0.start_broker(broker).await
     }
 
     /// Stops all brokers.

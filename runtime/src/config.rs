@@ -77,7 +77,7 @@ impl Config {
     ///
     /// # Errors
     /// Returns an error with the location if the file cannot be read or parsed.
-    pub fn file(mut self, path: impl AsRef<Path>) -> Result<Self, String> {
+    pub fn file(mut self, path: impl AsRef<Path>) -> Result<Self, SettingError> {
         self.entries.extend(lines(path.as_ref())?);
         Ok(self)
     }
@@ -89,7 +89,7 @@ impl Config {
     ///
     /// # Errors
     /// Returns an error if the file cannot be read.
-    pub fn environment(self) -> Result<Self, String> {
+    pub fn environment(self) -> Result<Self, SettingError> {
         self.environment_of(environment_variables())
     }
 
@@ -100,7 +100,7 @@ impl Config {
     pub fn environment_of(
         mut self,
         variables: impl IntoIterator<Item = (String, String)>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, SettingError> {
         let mut variables: Vec<_> = variables.into_iter().collect();
         variables.sort_unstable();
         if let Some((_, path)) = variables.iter().find(|(variable, _)| variable == FILE) {

@@ -59,6 +59,6 @@ pub use crate::client::consumer::Consumer;
 pub use crate::client::producer::{Producer, Sent, Unsent};
 pub use crate::client::topics::{Topic, Topics};
 pub use crate::config::Config;
+pub use crate::error::{NodeError, SettingError};
 pub use crate::http::{serve_listener, serve_until_shutdown as serve};
-pub use crate::log::open_once as open_log;
 pub use crate::store::{Memory, Store, StoreFuture};

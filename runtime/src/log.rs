@@ -77,7 +77,7 @@ pub fn open(given: Option<Log>) -> Result<(), SettingError> {
 ///
 /// # Errors
 /// Returns an error if `SEEDLOG_LOG` is invalid.
-pub fn open_once() -> Result<(), String> {
+pub fn open_once() -> Result<(), SettingError> {
     open_as(None)?;
     Ok(())
 }

@@ -30,14 +30,21 @@ mod simulation;
 
 use std::ops::Range;
 
-use seedlog_commands::analysis;
-
-pub use seedlog_cluster::{app, cluster, scenario};
-pub use seedlog_invariants as check;
 pub use seedlog_recording::replay;
-pub use seedlog_run::{delivery, execute, fault, run, workload};
-pub use seedlog_world::{self as world, value};
 pub use simulation::Simulation;
+// For the command line, and for the tests and tools of this repository.
+#[doc(hidden)]
+pub use {
+    seedlog_cluster::scenario,
+    seedlog_commands::analysis,
+    seedlog_run::{execute, print, replay},
+    seedlog_world::value,
+};
+
+pub use seedlog_cluster::app;
+pub use seedlog_invariants as check;
+pub use seedlog_run::run;
+pub use seedlog_world as world;
 
 /// Runs a scenario over a range of seeds, for use in a `#[test]`. Accepts a scenario file, or a
 /// [`Simulation`] with your own processors, feeds and invariants. `SEED=42 cargo test` runs only

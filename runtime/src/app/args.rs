@@ -88,7 +88,7 @@ impl ServiceArgs {
                 config = config.set_from(name, value, flag);
             }
         }
-        Brokers::unless_named_in(config).await
+        Ok(Brokers::unless_named_in(config).await?)
     }
 
     /// Returns the address in `--listen` or `LISTEN`.

@@ -111,15 +111,8 @@ pub struct Redis {
 }
 
 impl Redis {
-    /// Returns the store at `REDIS_URL`. If that is not set, warns and returns an in-memory store.
-    ///
-    /// # Errors
-    /// Returns an error if `REDIS_URL` is not a Redis URL.
-    pub fn at_hand() -> Result<Arc<dyn Store>, String> {
-        Redis::at(None)
-    }
-
-    /// Like [`Redis::at_hand`], but `url` overrides `REDIS_URL`.
+    /// Returns the store at `url`, or else at `REDIS_URL`. Without either, warns and returns an
+    /// in-memory store.
     ///
     /// # Errors
     /// Returns an error if the URL is not a Redis URL.

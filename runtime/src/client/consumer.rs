@@ -12,6 +12,7 @@ use seedlog::time::Duration;
 use super::topics::Topics;
 use super::{Client, connection_context};
 use crate::config::Config;
+use crate::error::SettingError;
 
 /// Maximum number of records per poll.
 const MAX_POLL_RECORDS: usize = 500;
@@ -33,7 +34,11 @@ impl Consumer {
     ///
     /// # Errors
     /// Returns an error if the settings are invalid.
-    pub fn in_group(config: &Config, group: &str, topics: &[TopicName]) -> Result<Self, String> {
+    pub fn in_group(
+        config: &Config,
+        group: &str,
+        topics: &[TopicName],
+    ) -> Result<Self, SettingError> {
         let mut consumer = Consumer::start(config, Some(group))?;
         consumer.client.send(Op::Subscribe(topics.to_vec()));
         Ok(consumer)
@@ -63,7 +68,7 @@ impl Consumer {
         Ok(consumer)
     }
 
-    fn start(config: &Config, group: Option<&str>) -> Result<Self, String> {
+    fn start(config: &Config, group: Option<&str>) -> Result<Self, SettingError> {
         let resolved = config.resolve()?;
         let mut settings = resolved.consumer;
         // The application commits explicitly.

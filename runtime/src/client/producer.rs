@@ -10,6 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{Client, connection_context};
 use crate::config::Config;
+use crate::error::SettingError;
 
 /// Sends records. Clones share one producer, which closes when the last clone is dropped.
 #[derive(Clone)]
@@ -44,7 +45,7 @@ impl Producer {
     ///
     /// # Errors
     /// Returns an error if the settings are invalid.
-    pub fn start(config: &Config) -> Result<Self, String> {
+    pub fn start(config: &Config) -> Result<Self, SettingError> {
         let resolved = config.resolve()?;
         let mut context = connection_context(resolved.connector);
         context.client_id = resolved.client_id;

@@ -14,6 +14,7 @@ use seedlog::time::Duration;
 
 use super::Client;
 use crate::config::Config;
+use crate::error::SettingError;
 use crate::security::Connector;
 
 /// The timeout of each request.
@@ -44,7 +45,7 @@ impl Topics {
     ///
     /// # Errors
     /// Returns an error if the settings are invalid.
-    pub fn of(config: &Config) -> Result<Self, String> {
+    pub fn of(config: &Config) -> Result<Self, SettingError> {
         let resolved = config.resolve()?;
         Ok(Topics::new(&resolved.bootstrap, resolved.connector, REQUEST_TIMEOUT))
     }

@@ -1,4 +1,4 @@
-//! The errors of settings, storage and nodes. The exported API converts them to text.
+//! The errors of settings, storage and nodes.
 
 mod node;
 mod security;

@@ -46,6 +46,8 @@ pub enum CommandError {
     /// The public functions of `seedlog_serve` return only a message.
     #[error("{0}")]
     Serve(String),
+    #[error(transparent)]
+    Server(seedlog_serve::server::ServerError),
     /// The public functions of `seedlog_runner` return only a message.
     #[error("{0}")]
     Test(String),

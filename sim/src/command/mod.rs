@@ -24,15 +24,8 @@ use seedlog_commands::command::{self as simulator, cli, output, progress, sweep}
 use seedlog_recording::Origin;
 use seedlog_run::print;
 
-pub use print::{USAGE, out as print_out, report as print_report};
-pub use seedlog_commands::command::execute::{
-    advance, around, caught, execute, finish, first_difference, record, trace,
-};
-pub use seedlog_commands::command::replay::{Replayed, replay};
-
 use self::cli::{Arguments, Cli, Command, ReplayArgs};
 use self::error::{CommandError, RecordingError};
-pub use crate::analysis::parallel::cores;
 use crate::scenario::starter::read_scenario;
 
 /// The whole program, which has every command.

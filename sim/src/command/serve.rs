@@ -130,7 +130,7 @@ pub fn command(args: &ServeArgs) -> Result<u8, CommandError> {
         stops_at_eof: args.stop_on_eof,
         json: args.json,
     })
-    .map_err(CommandError::Serve)
+    .map_err(CommandError::Server)
 }
 
 /// Replays the recording of a served cluster, and prints its report.

@@ -212,11 +212,8 @@ impl Simulation {
     /// Panics if it cannot be read, does not use an addition, or has an expected output that cannot
     /// be checked.
     fn scenario(&self) -> Arc<Scenario> {
-        let scenario =
-            match Scenario::load_with(&self.file, &self.overrides, &self.registry).map(Arc::new) {
-                Ok(scenario) => scenario,
-                Err(error) => panic!("{error}"),
-            };
+        let loaded = self.registry.scope(|| Scenario::load(&self.file, &self.overrides));
+        let scenario = Arc::new(loaded.unwrap_or_else(|error| panic!("{error}")));
         for (added, name) in &self.added {
             if let Some(error) = unused(&scenario, *added, name) {
                 panic!("{}({name:?}): {error}", added.word());

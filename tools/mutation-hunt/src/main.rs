@@ -14,7 +14,8 @@ use std::process::ExitCode;
 
 use clap::{Args, Parser};
 use seedlog_mutation_switch::{self as switch, CATALOG, Kind, MODULES, Mutant, hash};
-use seedlog_sim::command::{self, print_out};
+use seedlog_sim::analysis::parallel::cores;
+use seedlog_sim::{command, print};
 
 use crate::error::HuntError;
 use crate::row::{Method, Outcome, Row, Table};
@@ -114,7 +115,7 @@ fn shard(text: &str) -> Result<(usize, usize), HuntError> {
 fn main() -> ExitCode {
     ExitCode::from(run(Command::parse()).unwrap_or_else(|message| {
         eprintln!("mutation: {message}");
-        command::USAGE
+        print::USAGE
     }))
 }
 
@@ -132,8 +133,8 @@ fn run(command: Command) -> Result<u8, HuntError> {
         Command::Sweep(args) => sweep(&all, &args)?,
         Command::Merge { shards } => merge(&shards)?,
         Command::Harmless { events } => {
-            let rows = search::search(&harmless, Checks::All, events, command::cores())?;
-            rows.iter().for_each(|row| print_out(&format!("{}\n", row.line())));
+            let rows = search::search(&harmless, Checks::All, events, cores())?;
+            rows.iter().for_each(|row| print::out(&format!("{}\n", row.line())));
             // A change that no run reaches would test nothing.
             let is_accepted =
                 |row: &Row| matches!(row.outcome, Outcome::Undetected | Outcome::NoEffect);
@@ -158,7 +159,7 @@ fn run(command: Command) -> Result<u8, HuntError> {
 }
 
 fn list(mutants: &[Mutant]) {
-    mutants.iter().for_each(|mutant| print_out(&format!("{}\n", row::describe(mutant))));
+    mutants.iter().for_each(|mutant| print::out(&format!("{}\n", row::describe(mutant))));
 }
 
 fn read<T, E: Error + Send + Sync + 'static>(
@@ -210,9 +211,9 @@ fn sweep(all: &[Mutant], args: &Sweep) -> Result<(), HuntError> {
         if args.only.is_empty() { sample(all, each, seed) } else { named(all, &args.only)? };
     let (index, count) = args.shard.unwrap_or((1, 1));
     let mutants: Vec<Mutant> = mutants.into_iter().skip(index - 1).step_by(count).collect();
-    let rows = search::both(&mutants, events, args.jobs.map_or_else(command::cores, usize::from))?;
-    rows.iter().for_each(|row| print_out(&format!("{}\n", row.line())));
-    print_out(&format!(
+    let rows = search::both(&mutants, events, args.jobs.map_or_else(cores, usize::from))?;
+    rows.iter().for_each(|row| print::out(&format!("{}\n", row.line())));
+    print::out(&format!(
         "killed {} of {} by a broken guarantee, and {} with the reference model\n",
         rows.iter().filter_map(Row::broke).count(),
         rows.len(),
@@ -265,7 +266,7 @@ fn write_page() -> Result<(), HuntError> {
 /// a new search with the original budget.
 fn check(all: &[Mutant], each: usize, seed: u64) -> Result<u8, HuntError> {
     if std::fs::read_to_string(PAGE).ok() != Some(page()?) {
-        print_out(&format!("{PAGE} is out of date; run `cargo mutation page`\n"));
+        print::out(&format!("{PAGE} is out of date; run `cargo mutation page`\n"));
         return Ok(1);
     }
     let table = read(ROWS, Table::parse)?;
@@ -288,12 +289,12 @@ fn check(all: &[Mutant], each: usize, seed: u64) -> Result<u8, HuntError> {
         let broken = search::failed_check(&case, mutant.number, &result);
         match broken {
             Some(rule) if !baseline.report.is_red() => {
-                print_out(&format!("{}\n    killed again by {rule}\n", row::describe(&mutant)));
+                print::out(&format!("{}\n    killed again by {rule}\n", row::describe(&mutant)));
             }
             Some(_) | None => moved.push(mutant),
         }
     }
-    let rows = search::search(&moved, Checks::Guarantees, table.method.events, command::cores())?;
-    rows.iter().for_each(|row| print_out(&format!("{}\n", row.line())));
+    let rows = search::search(&moved, Checks::Guarantees, table.method.events, cores())?;
+    rows.iter().for_each(|row| print::out(&format!("{}\n", row.line())));
     Ok(u8::from(rows.iter().any(|row| row.killed().is_none())))
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use seedlog_mutation_switch as switch;
-use seedlog_sim::command::advance;
+use seedlog_sim::execute::advance;
 use seedlog_sim::run::{Report, Run};
 use seedlog_sim::scenario::Scenario;
 

@@ -50,7 +50,7 @@ impl Source {
         let config = &gateway.config;
         let topic = params.topic;
         if let Some(group) = params.group {
-            return Consumer::in_group(config, &group, &[topic.into()]).map(Source::Group);
+            return Ok(Source::Group(Consumer::in_group(config, &group, &[topic.into()])?));
         }
         match from {
             Some(from) => {

@@ -64,9 +64,8 @@ impl<'a> SimulatedCluster<'a> {
         history: &History,
         clock: &Clock,
     ) -> Result<SimulatedCluster<'a>, ClusterError> {
-        let mut driver =
-            Driver::observed_on(clock.clone(), &inputs.cluster_setup(test)?, recording)
-                .map_err(ClusterError::Start)?;
+        let mut driver = Driver::observed(clock.clone(), &inputs.cluster_setup(test)?, recording)
+            .map_err(ClusterError::Start)?;
         let logins = Arc::new(ClusterLogins::new(&test.tls, test.secrets.passwords(), clock));
         driver.secure_with(logins.clone());
         let bootstrap = driver.listen(0, Some(CLIENT.into()), 0).map_err(ClusterError::Start)?;

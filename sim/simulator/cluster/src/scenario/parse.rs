@@ -49,24 +49,13 @@ impl Scenario {
         is_wide(&self.topics)
     }
 
-    /// Parses a scenario from text. `file` is the name to show in errors.
+    /// Parses a scenario from text. `file` is the name to show in errors. The scenario can use the
+    /// application and feed kinds of [`Registry::current`].
     ///
     /// # Errors
     /// Returns the first error, with its location and a suggested fix.
     pub fn parse(file: &str, text: &str, overrides: &[String]) -> Result<Scenario, Error> {
-        Scenario::parse_with(file, text, overrides, &Registry::current())
-    }
-
-    /// Parses a scenario that can use the application and feed kinds in `registry`.
-    ///
-    /// # Errors
-    /// See [`Scenario::parse`].
-    pub fn parse_with(
-        file: &str,
-        text: &str,
-        overrides: &[String],
-        registry: &Registry,
-    ) -> Result<Scenario, Error> {
+        let registry = &Registry::current();
         let mut text = Text::parse_scenario(file, text, overrides)?;
         let notes = include::resolve(&mut text)?;
         let text = &text;
@@ -157,19 +146,7 @@ impl Scenario {
     /// # Errors
     /// If the scenario cannot be read or is invalid.
     pub fn load(path: &Path, overrides: &[String]) -> Result<Scenario, Error> {
-        Scenario::load_with(path, overrides, &Registry::current())
-    }
-
-    /// Loads a scenario that can use the application and feed kinds in `registry`.
-    ///
-    /// # Errors
-    /// See [`Scenario::load`].
-    pub fn load_with(
-        path: &Path,
-        overrides: &[String],
-        registry: &Registry,
-    ) -> Result<Scenario, Error> {
-        Scenario::parse_with(&path.display().to_string(), &read_text(path)?, overrides, registry)
+        Scenario::parse(&path.display().to_string(), &read_text(path)?, overrides)
     }
 }
 

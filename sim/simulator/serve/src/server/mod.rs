@@ -28,8 +28,8 @@ use tokio::net::TcpListener;
 use crate::setup::Setup;
 use control::Control;
 
-use crate::server::error::ServerError;
 pub use driver::{Driver, wall_clock};
+pub use error::ServerError;
 pub use proxy::{Backend, Injected, Proxy};
 pub use registry::{RegistryServer, RegistryTraffic};
 pub use socket::BrokerPorts;
@@ -59,11 +59,11 @@ const CONTROL_OFFSET: u16 = 100;
 /// exit code.
 ///
 /// # Errors
-/// Returns a one-line message if the server cannot start.
-pub fn serve(options: Options) -> Result<u8, String> {
+/// Fails if the server cannot start.
+pub fn serve(options: Options) -> Result<u8, ServerError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| ServerError::Runtime { source: error })?;
-    Ok(runtime.block_on(run(options))?)
+    runtime.block_on(run(options))
 }
 
 async fn run(options: Options) -> Result<u8, ServerError> {

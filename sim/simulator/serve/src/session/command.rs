@@ -243,14 +243,7 @@ impl Session {
 
     /// Parses a condition of the scenario language, which can also use `client(ID)`, and `held` and
     /// `fired` with the name of a rule.
-    ///
-    /// # Errors
-    /// Returns a one-line message that says what was expected.
-    pub fn parse_condition(&self, line: &str) -> Result<Condition, String> {
-        Ok(self.read_condition(line)?)
-    }
-
-    pub(super) fn read_condition(&self, line: &str) -> Result<Condition, CommandError> {
+    pub(crate) fn parse_condition(&self, line: &str) -> Result<Condition, CommandError> {
         if line.len() > 4_096 {
             return Err(CommandError::ConditionTooLong);
         }

@@ -230,7 +230,7 @@ impl Session {
                 let call = self.run.workload.admin.latest_call();
                 if call == before { Waiting::Nothing } else { Waiting::Admin(call, line) }
             }
-            JobStep::Wait(line) => Waiting::Condition(self.read_condition(&line)?, line),
+            JobStep::Wait(line) => Waiting::Condition(self.parse_condition(&line)?, line),
             JobStep::Sleep(time) => {
                 self.wake_at(now + time);
                 Waiting::Until(now + time)

@@ -131,15 +131,6 @@ impl Deployment {
         if self.names_topic(name) { name } else { "the topic" }
     }
 
-    /// Returns whether a file describes a broker or a topic.
-    #[must_use]
-    pub fn describes_servers(&self) -> bool {
-        self.files
-            .iter()
-            .flat_map(|file| &file.scopes)
-            .any(|scope| matches!(scope, Scope::Broker | Scope::Topic(_)))
-    }
-
     /// Returns whether the brokers create a topic on its first use, with Kafka's default of one
     /// replica. The output of `--describe` may list only some of their settings.
     pub(super) fn creates_single_replicas(&self) -> bool {

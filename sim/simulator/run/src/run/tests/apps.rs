@@ -81,7 +81,7 @@ fn registry() -> Registry {
 }
 
 fn read(text: &str) -> Result<Scenario, Error> {
-    Scenario::parse_with("s.toml", &format!("# It works.\n{text}"), &[], &registry())
+    registry().scope(|| Scenario::parse("s.toml", &format!("# It works.\n{text}"), &[]))
 }
 
 const APP: &str = "[workload]\nproducers = 0\nconsumers = 1\n\
@@ -243,7 +243,8 @@ fn invalid_application_topics_and_groups_are_rejected() {
 fn producers_without_a_topic_are_rejected() {
     let text = "# It works.\n[workload]\nkeys = 2\n[[topics]]\nname = \"in\"\n\
                 [[feed]]\nkind = \"numbers\"\ntopic = \"in\"\n";
-    let found = Scenario::parse_with("s.toml", text, &[], &registry())
+    let found = registry()
+        .scope(|| Scenario::parse("s.toml", text, &[]))
         .expect_err("the scenario is rejected");
     assert_eq!(
         found.to_string(),
@@ -251,7 +252,7 @@ fn producers_without_a_topic_are_rejected() {
          applications write to all of them; set it to 0, or add a topic"
     );
     let manual = text.replace("keys = 2", "automatic = false");
-    Scenario::parse_with("s.toml", &manual, &[], &registry()).expect("a script may send");
+    registry().scope(|| Scenario::parse("s.toml", &manual, &[])).expect("a script may send");
 }
 
 #[test]
@@ -277,7 +278,7 @@ fn invalid_feed_settings_are_rejected_with_location_and_hint() {
 fn assert_rejected(cases: &[(String, &str)]) {
     for (lines, message) in cases {
         let text = format!("{TOPICS}{lines}\n");
-        let found = Scenario::parse_with("s.toml", &text, &[], &Registry::built_in());
+        let found = Scenario::parse("s.toml", &text, &[]);
         let found = found.expect_err(lines).to_string();
         assert_eq!(found, format!("s.toml:{message}"), "{lines}");
     }
@@ -309,7 +310,7 @@ fn small(kind: &str, feed: &str, app: &str) -> Arc<Scenario> {
          [[fault]]\nkind = \"crash\"\ntarget = \"app\"\nevery = \"1s\"\nfor = \"200ms\"\n"
     );
     Arc::new(
-        Scenario::parse_with("s.toml", &text, &[], &registry()).expect("the scenario is valid"),
+        registry().scope(|| Scenario::parse("s.toml", &text, &[])).expect("the scenario is valid"),
     )
 }
 

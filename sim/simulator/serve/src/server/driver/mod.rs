@@ -20,7 +20,6 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use self::idle::Order;
 use super::security::Security;
 use super::socket::{self, BrokerPorts, Port, SocketEvent};
 use crate::min_bytes;
@@ -94,7 +93,6 @@ pub struct Driver {
     placement: Placement,
     mailbox: (mpsc::Sender<Message>, mpsc::Receiver<Message>),
     clock: Clock,
-    order: Option<Order>,
     security: Option<Arc<dyn Security>>,
     /// The same moment on that clock and in the session.
     origin: (std::time::Instant, Instant),
@@ -133,19 +131,12 @@ impl Driver {
         driver.start_recording(setup).map(|()| (driver, bootstrap))
     }
 
-    /// Boots an observed cluster that has no ports yet, and that its caller advances.
+    /// Boots an observed cluster that has no ports yet, and that its caller advances. The clients
+    /// share `clock`.
     ///
     /// # Errors
     /// Returns a one-line message if the cluster does not boot or the file cannot be written.
-    pub fn observed(setup: &Setup, record: Option<PathBuf>) -> Result<Driver, String> {
-        Driver::observed_on(Clock::real(), setup, record)
-    }
-
-    /// Does what [`Driver::observed`] does, with a clock that the clients share.
-    ///
-    /// # Errors
-    /// Returns a one-line message if the cluster does not boot or the file cannot be written.
-    pub fn observed_on(
+    pub fn observed(
         clock: Clock,
         setup: &Setup,
         record: Option<PathBuf>,
@@ -176,7 +167,6 @@ impl Driver {
             placement,
             mailbox: mpsc::channel(),
             clock,
-            order: None,
             security: None,
             origin: (started, now),
             booted: wall,
@@ -312,14 +302,8 @@ impl Driver {
         self.now = self.time_of(self.clock.now());
         self.advance();
         if let Ok(message) = message {
-            if let Some(order) = &mut self.order {
-                order.rank(&message);
-            }
             self.handle(message);
             self.advance();
-        }
-        if let Some(order) = &mut self.order {
-            order.release(usize::MAX);
         }
         if self.now >= self.next_checkpoint {
             self.next_checkpoint = self.now + CHECKPOINT_INTERVAL;
@@ -351,11 +335,7 @@ impl Driver {
                     if self.session.is_observed {
                         self.idle_since.insert(conn, self.now);
                     }
-                    let socket = &self.sockets[&conn];
-                    match &mut self.order {
-                        Some(order) => order.keep(self.now, conn, socket.clone(), bytes),
-                        None => drop(socket.send(bytes)),
-                    }
+                    drop(self.sockets[&conn].send(bytes));
                 }
                 Output::Close { conn } if self.sockets.remove(&conn).is_some() => {}
                 Output::Done { id, result } if self.commands.contains_key(&id) => {
@@ -443,7 +423,7 @@ impl Driver {
                 Ok(condition) => {
                     self.waiters.push(Waiter { condition, deadline: self.now + timeout, response })
                 }
-                Err(reason) => drop(response.send(Err(reason))),
+                Err(error) => drop(response.send(Err(error.to_string()))),
             },
             Message::State(response) => drop(response.send(self.session.state())),
             Message::Report(response) => drop(response.send(self.report())),
