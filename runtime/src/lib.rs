@@ -1,8 +1,12 @@
-//! Runs the seedlog core on real sockets and files.
+//! Runs a processor as a service against a Kafka cluster. See `docs/how-to/deploy-services.md`.
 //!
-//! - [`Service`] runs a processor against a Kafka cluster.
-//! - [`Producer`], [`Consumer`] and [`Topics`] are async clients, configured with a [`Config`].
+//! - [`Service`] runs a processor, with the settings of a [`Config`] and an optional [`Store`].
+//! - [`serve`] serves your own HTTP routes until the process is told to stop.
+//! - [`Producer`], [`Consumer`] and [`Topics`] are async clients.
 //! - [`Brokers`] starts an in-memory cluster for tests.
+//!
+//! This crate also contains the `seedlog` server. It is internal, like every item that these pages
+//! do not show, and can change in any release.
 //!
 //! # Features
 //!

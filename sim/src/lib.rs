@@ -1,36 +1,33 @@
 //! A deterministic simulator that runs a Kafka-compatible cluster under seeded faults and checks
 //! its invariants. The same scenario and seed always give the same run.
 //!
-//! Use this crate to test your own processor. [`check`](fn@check) runs a scenario over a range of
-//! seeds in a `#[test]`. [`Simulation`] adds your own processors, feeds and invariants, to a test
-//! or to the `sim` command. [`replay`] runs the recorded inputs of a real node again, which turns
-//! an incident into a regression test.
+//! Use this crate to test your own processor, as `docs/how-to/test-a-processor.md` shows.
 //!
-//! # Modules
+//! - [`check`](fn@check) runs a scenario over a range of seeds in a `#[test]`.
+//! - [`Simulation`] adds your own processors, [feeds](app::Feed) and
+//!   [invariants](check::Invariant), to a test or to the `sim` command. Each run gives a
+//!   [`Report`](run::Report).
+//! - [`replay`](fn@replay) runs the recorded inputs of a real node again, which turns an incident
+//!   into a regression test.
 //!
-//! - [`scenario`]: the scenario language; [`value`]: values that are drawn from the seed.
-//! - [`world`]: the event queue, and the simulated network, disks and clocks.
-//! - [`mod@check`]: the invariant checkers.
-//! - [`app`]: applications and their input.
-//! - [`cluster`]: the brokers, controllers and clients of a scenario.
-//! - [`fault`] and [`workload`]: generators of faults and client operations.
-//! - [`delivery`]: which records were lost, duplicated or delayed.
-//! - [`run`]: one run and its report.
+//! Items that these pages do not show are internal, and can change in any release.
 //!
 //! # Features
 //!
-//! `cli` (on by default) adds the `sim` command and the modules `command` and `bench`. Set
+//! `cli` (on by default) adds the `sim` command and `Simulation::main`. Set
 //! `default-features = false` to leave out the dependencies of the command line.
 
 #[cfg(feature = "cli")]
+#[doc(hidden)]
 pub mod bench;
 #[cfg(feature = "cli")]
+#[doc(hidden)]
 pub mod command;
 mod simulation;
 
 use std::ops::Range;
 
-pub use seedlog_recording::replay;
+pub use seedlog_recording::{Replayed, replay};
 pub use simulation::Simulation;
 // For the command line, and for the tests and tools of this repository.
 #[doc(hidden)]
@@ -41,10 +38,36 @@ pub use {
     seedlog_world::value,
 };
 
-pub use seedlog_cluster::app;
-pub use seedlog_invariants as check;
-pub use seedlog_run::run;
-pub use seedlog_world as world;
+/// The input and the setup of a processor in a simulation.
+///
+/// Values have a [`ValueFormat`](app::ValueFormat). A type declares its Avro schema by implementing
+/// [`Described`](app::Described).
+pub mod app {
+    #[doc(hidden)]
+    pub use seedlog_cluster::app::*;
+    pub use seedlog_cluster::app::{Described, Feed, HostSetup, ValueFormat, keyed};
+}
+
+/// Your own invariants.
+pub mod check {
+    #[doc(hidden)]
+    pub use seedlog_invariants::*;
+    pub use seedlog_invariants::{Invariant, Visible};
+}
+
+/// The result of a run.
+pub mod run {
+    #[doc(hidden)]
+    pub use seedlog_run::run::*;
+    pub use seedlog_run::run::{Finding, Report, Verdict};
+}
+
+/// Random numbers that the seed of a run determines.
+pub mod world {
+    pub use seedlog_world::Draw;
+    #[doc(hidden)]
+    pub use seedlog_world::*;
+}
 
 /// Runs a scenario over a range of seeds, for use in a `#[test]`. Accepts a scenario file, or a
 /// [`Simulation`] with your own processors, feeds and invariants. `SEED=42 cargo test` runs only

@@ -145,6 +145,7 @@ impl Simulation {
     /// # Panics
     /// Panics if an application with this name exists. A run panics if no `[[app]]` has this kind.
     #[must_use]
+    #[doc(hidden)]
     pub fn app(mut self, name: &str, kind: impl AppKind + 'static) -> Self {
         self.registry.add_app(name, Box::new(kind));
         self.added.push((Added::App, name.into()));

@@ -22,7 +22,7 @@
 //!
 //! [`value`] has the durations, ranges and probabilities that scenarios use.
 //!
-//! This crate is internal. Depend on `seedlog-sim`, which re-exports it as `seedlog_sim::world`.
+//! This crate is internal. Depend on `seedlog-sim`, which re-exports what users need.
 
 mod chance;
 mod clock;

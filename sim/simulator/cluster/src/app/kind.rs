@@ -20,11 +20,14 @@ pub struct HostSetup {
     pub client_id: Arc<str>,
     /// The one-based number of the process within its `[[app]]`.
     pub instance: u32,
+    #[doc(hidden)]
     pub bootstrap: Arc<[Endpoint]>,
     /// The address of the external store, if the application uses it.
+    #[doc(hidden)]
     pub store: Option<Endpoint>,
     pub defects: Defects,
     /// The settings from `[[app]]`.
+    #[doc(hidden)]
     pub table: Arc<AppTable>,
 }
 

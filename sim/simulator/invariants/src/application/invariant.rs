@@ -17,6 +17,7 @@ pub trait Invariant: Send + Sync {
     fn name(&self) -> &str;
 
     /// Returns the check that this invariant is reported under. The default is U1.
+    #[doc(hidden)]
     fn reported_as(&self) -> Check {
         Check::UserInvariant
     }
@@ -32,12 +33,14 @@ pub trait Invariant: Send + Sync {
     ///
     /// # Errors
     /// Returns a description of the violation.
+    #[doc(hidden)]
     fn noted(&mut self, _event: &Event, _at: Instant) -> Result<(), String> {
         Ok(())
     }
 
     /// Returns whether [`Self::noted`] needs high watermark and applied-metadata events, which are
     /// half of all events. They are skipped if no invariant of the run needs them. Called once.
+    #[doc(hidden)]
     fn follows_replication(&self) -> bool {
         true
     }

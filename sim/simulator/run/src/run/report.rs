@@ -198,25 +198,33 @@ pub struct Report {
     /// The number of permanent faults that were blocked because they would exceed the fault budget.
     pub held_back: u64,
     /// How often each check was evaluated and violated. Empty if the checkers were disabled.
+    #[doc(hidden)]
     pub checks: Vec<(Check, Count)>,
     pub sometimes: Vec<(String, u64)>,
     /// The known Kafka issues that occurred, with their counts.
+    #[doc(hidden)]
     pub known_issues: Vec<(KnownIssue, u64)>,
     pub findings: Vec<Finding>,
     /// The delivery report.
+    #[doc(hidden)]
     pub statements: Vec<Statement>,
     /// The lines of the delivery report that no claim limits.
+    #[doc(hidden)]
     pub notes: Vec<Note>,
     /// The longest time in which a client had work but made no progress, however short. It
     /// excludes the wait for the first assignment of a group.
     pub longest_stall: Duration,
     /// The check code or claim key of the first finding, and its cause.
+    #[doc(hidden)]
     pub diagnosis: Option<(String, Reason)>,
     /// Send latencies and end-to-end latencies.
+    #[doc(hidden)]
     pub latencies: Vec<(&'static str, Percentiles)>,
     /// The command that reproduces this run.
+    #[doc(hidden)]
     pub repro: Repro,
     /// Whether the scenario has a script.
+    #[doc(hidden)]
     pub is_scripted: bool,
 }
 
@@ -498,12 +506,14 @@ impl Report {
     /// Returns the identity of the first finding: its check code or claim key, such as `R4` or
     /// `lost`, and the identifier of its cause.
     #[must_use]
+    #[doc(hidden)]
     pub fn failure(&self) -> Option<(String, &'static str)> {
         self.diagnosis.as_ref().map(|(key, reason)| (key.clone(), reason.cause))
     }
 
     /// Returns the untested changes that address the cause of the first finding.
     #[must_use]
+    #[doc(hidden)]
     pub fn fixes(&self) -> &[Fix] {
         self.diagnosis.as_ref().map_or(&[], |(_, reason)| &reason.fixes)
     }
@@ -522,6 +532,7 @@ impl Report {
 
     /// Returns how often a coverage point was reached.
     #[must_use]
+    #[doc(hidden)]
     pub fn reached(&self, point: CoveragePoint) -> u64 {
         let known = self.sometimes.iter().find(|(name, _)| name == point.name());
         known.map_or(0, |(_, count)| *count)
