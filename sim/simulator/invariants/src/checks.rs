@@ -4,8 +4,28 @@ use seedlog::time::Instant;
 use strum::VariantArray;
 
 use super::known_issue::KnownIssues;
-use super::property::Family;
 use super::subject::{Detail, Subject};
+
+/// The part of the system that a property concerns. It selects the events and the mitigations that
+/// are relevant to a violation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Family {
+    Replication,
+    Quorum,
+    Producer,
+    /// What clients observe.
+    History,
+    Transaction,
+    Group,
+    Application,
+    Ledger,
+    User,
+    Conformance,
+    Progress,
+    /// The script, claims and limits of the scenario.
+    Scenario,
+    Panic,
+}
 
 /// Defines [`Check`] with a required family, code, names and description for each variant. A macro
 /// is used because strum's messages are optional.

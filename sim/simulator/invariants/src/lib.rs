@@ -57,7 +57,7 @@ pub use application::{
     ProcessingSpec, RepeatedStep, Values, Visible,
 };
 use checks::CheckResults;
-pub use checks::{Check, Count, Violation};
+pub use checks::{Check, Count, Family, Violation};
 use client::RecordHistory;
 pub use client::{Misplaced, ProducerGuarantees};
 use cycle::Cycles;
@@ -68,7 +68,7 @@ pub use group::is_fuzz_client;
 pub use known_issue::KnownIssue;
 use partition::{Partition, PartitionContext};
 pub use payload::{RecordId, Tag};
-pub use property::{Family, Property};
+pub use property::Property;
 use quorum::Quorum;
 pub use readable::ReadableRecords;
 pub use rule::rule;

@@ -1,6 +1,6 @@
 //! Everything that a run can violate: the checks, and what the run loop checks itself.
 
-use super::checks::Check;
+use super::checks::{Check, Family};
 
 /// What a finding violates. The manual calls all but the panics invariants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,27 +16,6 @@ pub enum Property {
     Panic,
     /// A user's applications, feeds and invariants do not panic.
     UserPanic,
-}
-
-/// The part of the system that a property concerns. It selects the events and the mitigations that
-/// are relevant to a violation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Family {
-    Replication,
-    Quorum,
-    Producer,
-    /// What clients observe.
-    History,
-    Transaction,
-    Group,
-    Application,
-    Ledger,
-    User,
-    Conformance,
-    Progress,
-    /// The script, claims and limits of the scenario.
-    Scenario,
-    Panic,
 }
 
 impl Property {
