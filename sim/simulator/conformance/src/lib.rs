@@ -5,9 +5,9 @@
 //! model computes what the process must send, write or return. A fault elsewhere in the cluster
 //! therefore never justifies a violation.
 //!
-//! The invariants in [`seedlog_invariants`] fail only when a bug causes harm, which may take several
-//! more faults. A conformance check fails at the step that contains the bug. The checks are meant
-//! for contributors who change the core. A scenario enables them with `conformance = true`.
+//! The invariants in [`seedlog_invariants`] fail only when a bug causes harm, which may take
+//! several more faults. A conformance check fails at the step that contains the bug. The checks are
+//! meant for contributors who change the core. A scenario enables them with `conformance = true`.
 //!
 //! The models implement the protocol rules separately from the core, because a model that shared
 //! the core's logic would also share its bugs. If you change the core's behavior on purpose, update
