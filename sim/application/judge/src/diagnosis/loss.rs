@@ -12,9 +12,9 @@ use super::groups::different_groups;
 use super::step::Step;
 use super::symptoms::Symptoms;
 use super::{Cause, Detail, Evidence, Explanation};
-use crate::call::Protocol;
+use crate::call::{Call, Protocol};
 use crate::fault::Action;
-use crate::history::{Batch, Commit, Destination, Fetch, Logged, Record, Start};
+use crate::history::{Batch, Commit, Destination, EventKind, Fetch, Logged, Name, Record, Start};
 use crate::instance::Instance;
 use crate::verdict::{Problem, missing};
 
@@ -218,6 +218,24 @@ impl<'a> Evidence<'a> {
             .collect();
         let is_late = self.is_commit_late(loss, pending.last()?.at);
         (is_late && !self.was_interrupted(by)).then_some(pending.len())
+    }
+
+    /// Returns when the committer fetched an input, if it then failed to connect to a dependency
+    /// that the input needs, and committed it without a call. Such an attempt carries no token.
+    pub(super) fn unreachable_since(&self, loss: &Loss<'a>) -> Option<Instant> {
+        let Commit { by, at, .. } = loss.commit;
+        let fetched = loss.untried_since()?;
+        let lacks_call_to = |name: &Name| {
+            let is_to_it = |call: &Call| {
+                call.operation.dependency == *name && call.by.process() == by.process()
+            };
+            self.baseline_calls(loss.input).any(is_to_it)
+                && !self.history.calls_of(loss.input).any(is_to_it)
+        };
+        let mut events = self.history.events_of(by, fetched).filter(|event| event.at <= *at);
+        events
+            .any(|event| matches!(&event.kind, EventKind::Unreachable(name) if lacks_call_to(name)))
+            .then_some(fetched)
     }
 
     pub(super) fn has_send_timed_out(&self, loss: &Loss<'a>) -> bool {

@@ -117,6 +117,9 @@ const PRECEDENCE: &[Condition] = conditions! {
     Find state_lost::of_window(evidence, fetched);
     Find retries_exhausted::of_call_timeout(evidence, fetched);
     Find swallowed_error::of_call_timeout(evidence, fetched);
+    Find retries_exhausted::of_failed_connections(evidence, fetched);
+    Find swallowed_error::of_failed_connection(evidence, fetched);
+    Stop unknown::may_have_given_up(evidence, fetched);
     Stop unknown::may_have_expired_in_queue(evidence, fetched);
     Find ignored_redelivery::find(evidence, fetched);
 

@@ -69,6 +69,13 @@ impl SentRequest {
             && call.occurrence == self.occurrence
     }
 
+    /// Returns whether both requests are the same step of the work for the same inputs.
+    fn is_like(&self, other: &SentRequest) -> bool {
+        self.kind == other.kind
+            && self.occurrence == other.occurrence
+            && self.inputs == other.inputs
+    }
+
     fn of_batch(batch: &Batch, input: usize) -> SentRequest {
         SentRequest {
             at: batch.at,
@@ -243,8 +250,8 @@ impl Work<'_> {
             .or_else(|| failed.next_back().map(SentRequest::of_call))
     }
 
-    /// Returns the last write to the harmed output that had an effect. Another statement for that
-    /// output may be idempotent.
+    /// Returns the last write to the harmed output that had an effect, and of those one that was
+    /// repeated. Another statement for that output may be idempotent, or may have run only once.
     fn output(&self) -> Option<SentRequest> {
         let destination = match self.writes.iter().find(|write| self.is_harmed(write)) {
             Some(write) => &write.destination,
@@ -252,13 +259,14 @@ impl Work<'_> {
             None => return None,
         };
         let writes = Vec::from_iter(self.writes.iter().filter(|it| it.destination == *destination));
-        let last = &writes.iter().rfind(|write| write.has_effect).or(writes.first())?.request;
+        let mut effective = writes.iter().filter(|write| write.has_effect);
+        let is_repeated = |write: &Write| {
+            effective.clone().filter(|other| other.request.is_like(&write.request)).count() > 1
+        };
+        let repeated = effective.clone().rfind(|write| is_repeated(write));
+        let last = &repeated.or(effective.next_back()).or(writes.first())?.request;
         // A rerun with another timing is more likely to have an earlier equal request.
-        self.first(|Write { request, .. }| {
-            request.kind == last.kind
-                && request.occurrence == last.occurrence
-                && request.inputs == last.inputs
-        })
+        self.first(|write| write.request.is_like(last))
     }
 
     /// A total or an invariant names no output. Returns the only repeated one, or the only one.

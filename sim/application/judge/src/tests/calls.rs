@@ -8,6 +8,7 @@ use crate::baseline::Baseline;
 use crate::blind_spots::blind_spots;
 use crate::call::{Call, CallError, Failure};
 use crate::claim::{Claim, Kind};
+use crate::diagnosis::diagnose;
 use crate::fault::Action::{Kill, Pause};
 use crate::fault::{Fault, Target};
 use crate::fixtures::Sent::*;
@@ -16,6 +17,7 @@ use crate::history::{self, History, Submission, Table};
 use crate::model::Role;
 use crate::plan::{Plan, validate};
 use crate::scope::Scope;
+use crate::verdict::Violation;
 
 impl Builder {
     pub fn ok(&mut self, text: &str, inputs: Range<usize>) -> &mut Builder {
@@ -37,7 +39,10 @@ impl Builder {
 
 /// Lets the first call fail, and some later connections.
 pub fn reconnect(builder: &mut Builder, attempts: usize) -> &mut Builder {
-    builder.fetch(0..4).call("POST /charges", 0..1, failed);
+    fail_to_connect(builder.fetch(0..4).call("POST /charges", 0..1, failed), attempts)
+}
+
+pub fn fail_to_connect(builder: &mut Builder, attempts: usize) -> &mut Builder {
     for _ in 0..attempts {
         builder.event(history::EventKind::Unreachable("api".into()));
     }
@@ -196,4 +201,20 @@ fn each_transaction_and_route_gets_faults_that_a_replay_file_can_store() {
         let stored: Fault = toml::from_str(&toml::to_string(fault).unwrap()).unwrap();
         assert_eq!((&stored, validate(&["app"], fault)), (fault, Ok(())));
     }
+}
+
+#[test]
+fn the_place_of_a_duplicate_is_the_call_that_was_repeated() {
+    const LOG: &str = "POST /logs";
+    let second: fn(&mut Call) = |call| call.occurrence = 2;
+    let baseline = baseline_of(|app, inputs| {
+        app.fetch(inputs.clone()).ok(LOG, inputs.clone()).call(LOG, inputs.clone(), second);
+        app.commit(inputs.end);
+    });
+    let mut app = Builder::new();
+    app.inputs(4).fetch(0..4).ok(LOG, 0..4).kill().ok(LOG, 0..4).call(LOG, 0..4, second).commit(4);
+    let violation = Violation::Claim(Kind::Duplicated);
+    let diagnosis = diagnose(&baseline, &app.history, &app.judge(&baseline), violation);
+    let requests = diagnosis.decisive_requests(&app.history);
+    assert_eq!(Vec::from_iter(requests.iter().map(|request| request.occurrence)), [1]);
 }

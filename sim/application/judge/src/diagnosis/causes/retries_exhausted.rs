@@ -45,6 +45,14 @@ pub fn of_call_timeout(evidence: &Evidence<'_>, loss: &Loss<'_>) -> Option<Expla
     has_retried.then(|| Explanation::new(Cause::RetriesExhausted, &loss.commit.by))
 }
 
+pub fn of_failed_connections(evidence: &Evidence<'_>, loss: &Loss<'_>) -> Option<Explanation> {
+    let by = &loss.commit.by;
+    let fetched = evidence.unreachable_since(loss)?;
+    let has_given_up = evidence.has_ignored_failure(by, fetched)
+        && has_reconnected_repeatedly(evidence, loss.commit, fetched);
+    has_given_up.then(|| Explanation::new(Cause::RetriesExhausted, by))
+}
+
 pub fn of_failed_call(evidence: &Evidence<'_>, call: &FailedCall<'_>) -> Option<Explanation> {
     let has_retried =
         has_failed_repeatedly(&evidence.calls_at(call.input, call.step), &call.commit.by);
@@ -80,7 +88,7 @@ mod tests {
     use crate::diagnosis::Cause::RetriesExhausted;
     use crate::diagnosis::causes::tests::{Example, lost};
     use crate::fixtures::copier;
-    use crate::tests::calls::{charger, reconnect};
+    use crate::tests::calls::{charger, fail_to_connect, reconnect};
     use crate::tests::diagnosis::{FAILED, rejected};
 
     pub const EXAMPLES: &[Example] = &[
@@ -92,5 +100,6 @@ mod tests {
             app.call("POST /charges", 0..4, rejected).commit(4)
         }),
         lost(RetriesExhausted, charger, |app| reconnect(app, 11).commit(4)),
+        lost(RetriesExhausted, charger, |app| fail_to_connect(app.fetch(0..4), 11).commit(4)),
     ];
 }

@@ -40,6 +40,12 @@ pub fn of_call_timeout(evidence: &Evidence<'_>, loss: &Loss<'_>) -> Option<Expla
     evidence.calls_timed_out(loss).map(|_| Explanation::new(Cause::SwallowedError, &loss.commit.by))
 }
 
+pub fn of_failed_connection(evidence: &Evidence<'_>, loss: &Loss<'_>) -> Option<Explanation> {
+    let by = &loss.commit.by;
+    let fetched = evidence.unreachable_since(loss)?;
+    evidence.has_ignored_failure(by, fetched).then(|| Explanation::new(Cause::SwallowedError, by))
+}
+
 pub fn of_write(evidence: &Evidence<'_>, write: &Call) -> Option<Explanation> {
     (write.failure.is_some() && !evidence.was_interrupted(&write.by))
         .then(|| Explanation::new(Cause::SwallowedError, &write.by))
@@ -107,7 +113,7 @@ mod tests {
     use crate::diagnosis::Cause::SwallowedError;
     use crate::diagnosis::causes::tests::{Example, lost};
     use crate::fault::Action::Kill;
-    use crate::tests::calls::{caller, charger, failed, reconnect};
+    use crate::tests::calls::{caller, charger, fail_to_connect, failed, reconnect};
     use crate::tests::diagnosis::{fail_first_call, rejected, worker_pool};
     use crate::tests::stores::{PAY, payer, rolled_back};
 
@@ -129,6 +135,7 @@ mod tests {
             app.fetch(0..4).call("POST /charges", 0..4, failed).commit(4)
         }),
         lost(SwallowedError, charger, |app| reconnect(app, 3).commit(4)),
+        lost(SwallowedError, charger, |app| fail_to_connect(app.fetch(0..4), 3).commit(4)),
         lost(SwallowedError, charger, |app| {
             app.fetch(0..4).commit(4).call("POST /charges", 0..4, failed)
         }),

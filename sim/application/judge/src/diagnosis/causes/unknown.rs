@@ -160,6 +160,12 @@ pub fn of_possible_drop(evidence: &Evidence<'_>, loss: &Loss<'_>) -> Option<Expl
         .then(|| Explanation::new(Cause::Unknown, &loss.commit.by))
 }
 
+/// An instance that could not connect and was then stopped may have given up on the input, or may
+/// still have been trying when it committed.
+pub fn may_have_given_up(evidence: &Evidence<'_>, loss: &Loss<'_>) -> bool {
+    evidence.unreachable_since(loss).is_some()
+}
+
 pub fn is_aborted(history: &History, problem: &Problem) -> bool {
     history.is_aborted(problem.input)
 }
@@ -184,7 +190,14 @@ pub fn has_bad_records(history: &History) -> bool {
 mod tests {
     use crate::diagnosis::Cause::Unknown;
     use crate::diagnosis::causes::tests::{Example, lost};
+    use crate::fault::Action::Terminate;
     use crate::fixtures::copier;
+    use crate::tests::calls::{charger, fail_to_connect};
 
-    pub const EXAMPLES: &[Example] = &[lost(Unknown, copier, |app| app.fetch(0..4).commit(4))];
+    pub const EXAMPLES: &[Example] = &[
+        lost(Unknown, copier, |app| app.fetch(0..4).commit(4)),
+        lost(Unknown, charger, |app| {
+            fail_to_connect(app.fetch(0..4), 3).commit(4).fault(Terminate).exit()
+        }),
+    ];
 }
