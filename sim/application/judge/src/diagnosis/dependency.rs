@@ -353,16 +353,20 @@ impl<'a> Evidence<'a> {
             let is_retry = |other: &Call| {
                 other.operation == call.operation && other.at > call.at && other.failure.is_none()
             };
-            // A lookup may get 404 without faults too.
-            let is_usual = |other: &Call| {
-                other.operation == call.operation
-                    && other.failure.iter().zip(&call.failure).any(|(a, b)| a.error == b.error)
-            };
             // If the step is unfinished, a later call of its kind was for another row.
             let is_missing = step.is_some_and(|step| step.is_attempted_by(call));
             call.failure.is_some()
                 && (call.inputs.is_empty() || is_missing || !retries.clone().any(is_retry))
-                && !self.baseline.history.calls().iter().any(is_usual)
+                && !self.fails_as_usual(call)
+        })
+    }
+
+    /// Returns whether a call has an error that it also gets without faults, such as 404.
+    pub(super) fn fails_as_usual(&self, call: &Call) -> bool {
+        let Some(failure) = &call.failure else { return false };
+        self.baseline.history.calls().iter().any(|usual| {
+            usual.operation == call.operation
+                && usual.failure.as_ref().is_some_and(|usual| usual.error == failure.error)
         })
     }
 

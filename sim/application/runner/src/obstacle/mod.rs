@@ -199,6 +199,7 @@ impl Facts<'_> {
 
     fn advice(&self) -> Advice {
         self.uncleared_sink()
+            .or_else(|| self.output_in_input())
             .or_else(|| self.logged_problem())
             .or_else(|| self.failing_check())
             .or_else(|| self.http_input())

@@ -2,9 +2,11 @@
 
 use seedlog::ids::TopicName;
 use seedlog::message::Api;
+use seedlog_judge::trial::End;
 
 use super::{Advice, Facts, ObstacleKind, Step, Symptom};
 use crate::rules::Rule;
+use crate::undecided::ReasonId;
 
 /// Returns whether a topic is neither a source of inputs nor a place for results.
 fn is_auxiliary(topic: &str) -> bool {
@@ -19,6 +21,20 @@ impl Facts<'_> {
         self.given.suggest(purpose, "value", "JSON").unwrap_or_else(|| {
             Step::plain(format!("{purpose}, change the fields that the inputs have now"))
         })
+    }
+
+    /// Such a service reads its own results, and its errors are then about those.
+    pub(super) fn output_in_input(&self) -> Option<Advice> {
+        let mut topics = self.run.history.batches.iter().map(|batch| &batch.to.topic);
+        let topic = topics.next().filter(|topic| self.test.is_input(topic))?;
+        let lacks_output =
+            matches!(&self.run.end, End::Stalled(reason) if reason.id == ReasonId::NoOutput);
+        let step = Step::plain(format!(
+            "the test cannot tell results in {topic} from inputs; configure another topic for \
+             them, or send the inputs with --input-http; if those records are retries, give it a \
+             valid input"
+        ));
+        (lacks_output && topics.all(|other| other == topic)).then(|| ObstacleKind::Input.with(step))
     }
 
     pub(super) fn rejected_input(&self) -> Option<Advice> {

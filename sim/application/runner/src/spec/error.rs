@@ -92,7 +92,10 @@ pub enum SpecError {
     UnlistedTopic { file: String, name: String },
     #[error("input: {name} is named twice; remove one")]
     RepeatedInput { name: Name },
-    #[error("{name} cannot be both the input and an output")]
+    #[error(
+        "{name} cannot be both the input and an output; configure another topic for the results, \
+         or send the inputs with --input-http"
+    )]
     InputIsOutput { name: Name },
     #[error("preload {given:?}: write it like customers=customers.jsonl")]
     PreloadSyntax { given: String },

@@ -54,8 +54,9 @@ pub fn of_failed_connections(evidence: &Evidence<'_>, loss: &Loss<'_>) -> Option
 }
 
 pub fn of_failed_call(evidence: &Evidence<'_>, call: &FailedCall<'_>) -> Option<Explanation> {
-    let has_retried =
-        has_failed_repeatedly(&evidence.calls_at(call.input, call.step), &call.commit.by);
+    let mut calls = evidence.calls_at(call.input, call.step);
+    calls.retain(|call| !evidence.fails_as_usual(call));
+    let has_retried = has_failed_repeatedly(&calls, &call.commit.by);
     let has_reconnected =
         call.is_skipped && has_reconnected_repeatedly(evidence, call.commit, call.at);
     call.explain_if_ignored(evidence, Cause::RetriesExhausted)

@@ -113,6 +113,7 @@ mod tests {
     use crate::diagnosis::Cause::SwallowedError;
     use crate::diagnosis::causes::tests::{Example, lost};
     use crate::fault::Action::Kill;
+    use crate::fixtures::baseline_of;
     use crate::tests::calls::{caller, charger, fail_to_connect, failed, reconnect};
     use crate::tests::diagnosis::{fail_first_call, rejected, worker_pool};
     use crate::tests::stores::{PAY, payer, rolled_back};
@@ -120,6 +121,20 @@ mod tests {
     pub const EXAMPLES: &[Example] = &[
         lost(SwallowedError, worker_pool, fail_first_call),
         lost(SwallowedError, charger, |app| fail_first_call(app).fault(Kill)),
+        // The first statement always fails, so its fallback is not a retry.
+        lost(
+            SwallowedError,
+            || {
+                baseline_of(|app, inputs| {
+                    app.fetch(inputs.clone()).call("POST /charges", inputs.clone(), rejected);
+                    app.ok("POST /charges", inputs.clone()).commit(inputs.end);
+                })
+            },
+            |app| {
+                app.fetch(0..4).call("POST /charges", 0..4, rejected);
+                app.call("POST /charges", 0..4, failed).commit(4)
+            },
+        ),
         // The second child row is not a retry of the first.
         lost(
             SwallowedError,

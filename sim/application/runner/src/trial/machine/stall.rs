@@ -217,6 +217,11 @@ impl App<'_> {
         };
         if !outputs.is_empty() {
             ReasonId::NoToken.with(format!("no record in {named} contains the token of an input"))
+        } else if others.is_empty()
+            && let Some(batch) = history.batches.iter().find(|batch| test.is_input(&batch.to.topic))
+        {
+            let topic = &batch.to.topic;
+            ReasonId::NoOutput.with(format!("the application wrote only to its input {topic}"))
         } else if others.is_empty() {
             ReasonId::NoOutput.with(format!("the application produced nothing in {named}"))
         } else {
