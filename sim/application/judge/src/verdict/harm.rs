@@ -53,7 +53,7 @@ impl Judge<'_> {
     }
 
     /// Returns the constant fields that have another value in the outputs of an input.
-    /// `change` is its first difference of any kind. Without one, its records are known to be equal.
+    /// `change` is its first difference of any kind. Without one, its records are equal.
     pub(super) fn changed_constants(&self, input: usize, change: Option<&Change>) -> Vec<Change> {
         let Judge { baseline, history, .. } = *self;
         let scope = &baseline.scope;
