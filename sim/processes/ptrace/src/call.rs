@@ -19,9 +19,14 @@ pub fn is_interruption(result: i64) -> bool {
 }
 
 impl Call {
-    /// Returns an argument of type int. The kernel ignores the upper half of its register.
-    pub fn int(&self, index: usize) -> i32 {
-        let low = self.arguments[index] & u64::from(u32::MAX);
-        u32::try_from(low).unwrap_or(0).cast_signed()
+    /// Returns the arguments as ints, of which the kernel ignores the upper half of the register.
+    pub fn ints(&self) -> [i32; 6] {
+        let low = self.arguments.map(|argument| argument & u64::from(u32::MAX));
+        low.map(|half| u32::try_from(half).expect("it has 32 bits").cast_signed())
+    }
+
+    /// Returns the first argument of a call that works on an open file.
+    pub fn descriptor(&self) -> i32 {
+        self.ints()[0]
     }
 }

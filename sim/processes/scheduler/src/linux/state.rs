@@ -256,6 +256,7 @@ impl Tracer {
 
     /// Lets the waiting call of another thread continue, or ends it with a result.
     pub fn release(&mut self, id: i32, result: Option<i64>) {
+        // The parent of `vfork` may have been killed before its child releases it.
         if let Some(thread) = self.threads.get_mut(&id) {
             thread.progress.result = result;
             thread.progress.is_suspended = false;

@@ -37,11 +37,6 @@ pub fn new_call(number: i64, given: &[u64]) -> Call {
     Call { number, arguments }
 }
 
-pub const fn with_argument(mut call: Call, index: usize, value: u64) -> Call {
-    call.arguments[index] = value;
-    call
-}
-
 pub fn is_asleep(thread: i32) -> bool {
     StatFile::open(thread).is_ok_and(|file| file.activity() == Activity::Asleep)
 }

@@ -170,7 +170,7 @@ impl Tracer {
         else {
             return false;
         };
-        if self.leads_to_parent(id, call.int(0)) {
+        if self.leads_to_parent(id, call.descriptor()) {
             return false;
         }
         let program = procfs::program(self.thread(id).process);

@@ -3,6 +3,9 @@
 //! Time advances in steps, and only while no thread can run. Within a step, each thread runs until
 //! it waits or is delayed, as if it had a CPU of its own. Files, locks and logs usually take no
 //! time, so they do not move anything else. The `work` of a thread decides on its delays.
+//!
+//! The tracer removes a thread from the policy and from its own tables in one step. An unknown ID
+//! is therefore a bug, and every method but [`Policy::add`] panics for one.
 
 #[cfg(test)]
 mod tests;
@@ -119,9 +122,12 @@ impl Policy {
         self.now
     }
 
-    /// Adds a waiting thread, or replaces one. `key` must be the same for it in every run.
+    /// Adds a waiting thread. `key` must be the same for it in every run.
     pub fn add(&mut self, id: Id, class: Class, key: u64) {
-        self.remove(id);
+        // The tracer may postpone the handling of an exit. The kernel can reuse the ID meanwhile.
+        if self.threads.contains_key(&id) {
+            self.remove(id);
+        }
         let thread = Thread {
             class,
             workload: Workload::new(self.seed, key, class),
@@ -138,6 +144,10 @@ impl Policy {
         self.threads.remove(&id);
     }
 
+    fn thread(&mut self, id: Id) -> &mut Thread {
+        self.threads.get_mut(&id).expect("the thread was added to the policy, and not removed")
+    }
+
     const fn queue(&mut self, queue: Queue) -> &mut BTreeSet<Entry> {
         match queue {
             Queue::Exact => &mut self.exact,
@@ -149,25 +159,29 @@ impl Policy {
     /// Takes a thread out of all queues, and ends its wait.
     fn dequeue(&mut self, id: Id) {
         self.urgent.retain(|other| *other != id);
-        let Some(thread) = self.threads.get_mut(&id) else { return };
+        let thread = self.thread(id);
         thread.is_waiting = false;
         if let Some(Position { queue, entry }) = thread.position.take() {
-            self.queue(queue).remove(&entry);
+            let was_queued = self.queue(queue).remove(&entry);
+            assert!(was_queued, "the position of a thread is in its queue");
         }
     }
 
     fn enqueue(&mut self, id: Id, queue: Queue, at: Nanos) {
+        assert!(at >= self.now, "a thread cannot continue in the past");
+        assert_eq!(at % STEP, 0, "a thread continues at the start of a step");
         self.dequeue(id);
-        let Some(thread) = self.threads.get_mut(&id) else { return };
+        let thread = self.thread(id);
         let entry = Entry { at, rank: thread.workload.rank(at), id };
         thread.position = Some(Position { queue, entry });
-        self.queue(queue).insert(entry);
+        let is_new = self.queue(queue).insert(entry);
+        assert!(is_new, "a thread has at most one position");
     }
 
     /// Makes a thread wait until it is woken, or until the first step after its deadline.
     pub fn wait(&mut self, id: Id, deadline: Option<Nanos>, precision: Precision) {
         self.dequeue(id);
-        let Some(class) = self.threads.get(&id).map(|thread| thread.class) else { return };
+        let class = self.thread(id).class;
         if let Some(deadline) = deadline {
             let queue = match precision {
                 _ if class == Class::Server && deadline > self.now + SHORT_SERVER_WAIT => {
@@ -178,19 +192,19 @@ impl Policy {
             };
             self.enqueue(id, queue, round_up(deadline.max(self.now) + 1, STEP));
         }
-        self.threads.entry(id).and_modify(|thread| thread.is_waiting = true);
+        self.thread(id).is_waiting = true;
     }
 
     /// Ends the wait of a thread. It does not end a delay.
     pub fn wake(&mut self, id: Id) {
-        if self.threads.get(&id).is_some_and(|thread| thread.is_waiting) {
+        if self.thread(id).is_waiting {
             self.make_ready(id);
         }
     }
 
     /// Lets a thread continue in this step.
-    pub fn make_ready(&mut self, id: Id) {
-        if self.threads.get(&id).is_some_and(|thread| thread.class == Class::Harness) {
+    fn make_ready(&mut self, id: Id) {
+        if self.thread(id).class == Class::Harness {
             self.dequeue(id);
             self.urgent.push_back(id);
         } else {
@@ -210,12 +224,10 @@ impl Policy {
 
     /// Counts some work of the running thread. Returns whether that has delayed the thread.
     pub fn charge(&mut self, id: Id, work: Work) -> bool {
-        let thread = self.threads.get_mut(&id);
-        let Some(delay) =
-            thread.and_then(|thread| thread.workload.add(self.now, work, self.activity))
-        else {
-            return false;
-        };
+        let now = self.now;
+        let activity = self.activity;
+        let Some(delay) = self.thread(id).workload.add(now, work, activity) else { return false };
+        assert!(delay.time > 0, "a delay ends in a later step");
         let queue =
             if delay.precision == Precision::Exact { Queue::Exact } else { Queue::Timeouts };
         self.enqueue(id, queue, self.now + delay.time);
@@ -223,7 +235,7 @@ impl Policy {
     }
 
     pub fn set_paused(&mut self, id: Id, is_paused: bool) {
-        let Some(thread) = self.threads.get_mut(&id) else { return };
+        let thread = self.thread(id);
         thread.is_paused = is_paused;
         if !is_paused && std::mem::take(&mut thread.is_overdue) {
             self.make_ready(id);
@@ -250,11 +262,11 @@ impl Policy {
             let due = || self.first().filter(|entry| entry.at <= self.now).map(|entry| entry.id);
             let id = self.urgent.front().copied().or_else(due)?;
             self.dequeue(id);
-            match self.threads.get_mut(&id) {
-                Some(thread) if thread.is_paused => thread.is_overdue = true,
-                Some(_) => return Some(id),
-                None => {}
+            let thread = self.thread(id);
+            if !thread.is_paused {
+                return Some(id);
             }
+            thread.is_overdue = true;
         }
     }
 

@@ -157,3 +157,12 @@ fn a_debugged_application_sends_without_a_delay_and_a_server_does_not() {
     // A loop that polls must still end its turn.
     assert!((0..100_000).any(|_| policy.charge(1, Work::Call)));
 }
+
+#[test]
+#[should_panic(expected = "not removed")]
+fn waking_a_removed_thread_is_a_bug() {
+    let mut policy = Policy::new(0);
+    policy.add(1, Class::Application, 0);
+    policy.remove(1);
+    policy.wake(1);
+}

@@ -39,12 +39,20 @@ pub enum PathArgument {
     At(usize),
 }
 
+/// Returns the flags of `open` or `openat`.
+fn open_flags(call: &Call) -> i32 {
+    match (call.number, call.ints()) {
+        (numbers::OPEN, [_path, flags, ..]) => flags,
+        (_, [_directory, _path, flags, ..]) => flags,
+    }
+}
+
 /// Returns the directory entries that a call creates, replaces or removes.
 pub fn changed_entries(call: &Call) -> &'static [PathArgument] {
     use PathArgument::{At, Plain};
     match call.number {
-        numbers::OPEN if call.int(1) & CHANGING != 0 => &[Plain(0)],
-        libc::SYS_openat if call.int(2) & CHANGING != 0 => &[At(1)],
+        numbers::OPEN if open_flags(call) & CHANGING != 0 => &[Plain(0)],
+        libc::SYS_openat if open_flags(call) & CHANGING != 0 => &[At(1)],
         numbers::MKDIR | numbers::RMDIR | numbers::UNLINK => &[Plain(0)],
         libc::SYS_mkdirat | libc::SYS_unlinkat => &[At(1)],
         numbers::LINK | numbers::SYMLINK => &[Plain(1)],
@@ -60,19 +68,22 @@ impl Tracer {
     /// Returns whether a call asks about an open file whose times are all from before the run. Its
     /// result then needs no change, and the thread no second stop.
     fn is_about_old_file(&mut self, id: i32, call: &Call) -> bool {
+        let [_directory, path, ..] = call.arguments;
         let has_empty_path = |flags: i32| {
             let mut first = [1];
             flags & libc::AT_EMPTY_PATH != 0
-                && self.memory(id).read(call.arguments[1], &mut first).is_some()
+                && self.memory(id).read(path, &mut first).is_some()
                 && first == [0]
         };
-        let is_open = match call.number {
-            libc::SYS_newfstatat => has_empty_path(call.int(3)),
-            libc::SYS_statx => has_empty_path(call.int(2)),
-            number => number == libc::SYS_fstat,
+        let is_open = match (call.number, call.ints()) {
+            (libc::SYS_newfstatat, [_directory, _path, _buffer, flags, ..]) => {
+                has_empty_path(flags)
+            }
+            (libc::SYS_statx, [_directory, _path, flags, ..]) => has_empty_path(flags),
+            (number, _) => number == libc::SYS_fstat,
         };
         let handle = self.process_of(id).handle.as_ref().filter(|_| is_open);
-        let copy = handle.and_then(|handle| sys::copy_descriptor(handle, call.int(0)).ok());
+        let copy = handle.and_then(|handle| sys::copy_descriptor(handle, call.descriptor()).ok());
         copy.and_then(|copy| fstat(&copy).ok()).is_some_and(|file| {
             file.st_atime.max(file.st_mtime).max(file.st_ctime) < self.real_wall_start / SECOND
         })
@@ -84,20 +95,24 @@ impl Tracer {
         }
         let result = self.thread(id).tracee.execute(call)?;
         let memory = &self.memory(id);
+        let buffer = match (call.number, call.arguments) {
+            (libc::SYS_statx, [_directory, _path, _flags, _mask, buffer, _]) => buffer,
+            (libc::SYS_newfstatat, [_directory, _path, buffer, ..]) => buffer,
+            (_, [_file, buffer, ..]) => buffer,
+        };
         if result == 0 && call.number == libc::SYS_statx {
-            let words: [i64; 18] = read_words(memory, call.arguments[4])?;
+            let words: [i64; 18] = read_words(memory, buffer)?;
             let halves = [words[STATX_DEVICE] & i64::from(u32::MAX), words[STATX_DEVICE] >> 32];
             let [major, minor] = halves.map(|half| u32::try_from(half).unwrap_or(0));
             let file = FileId {
                 device: libc::makedev(major, minor),
                 inode: words[STATX_INODE].cast_unsigned(),
             };
-            self.replace_times(memory, call.arguments[4], &words, &STATX_TIMES, file);
+            self.replace_times(memory, buffer, &words, &STATX_TIMES, file);
         } else if result == 0 {
-            let address = call.arguments[if call.number == libc::SYS_newfstatat { 2 } else { 1 }];
-            let words: [i64; 16] = read_words(memory, address)?;
+            let words: [i64; 16] = read_words(memory, buffer)?;
             let file = FileId { device: words[0].cast_unsigned(), inode: words[1].cast_unsigned() };
-            self.replace_times(memory, address, &words, &STAT_TIMES, file);
+            self.replace_times(memory, buffer, &words, &STAT_TIMES, file);
         }
         Ok(Outcome::Return(result))
     }
@@ -130,12 +145,14 @@ impl Tracer {
         let memory = self.memory(id);
         let path = read_path(call.arguments[index], |address, bytes| memory.read(address, bytes));
         let path = path.unwrap_or_default();
-        let start = match argument {
+        let directory = match argument {
+            PathArgument::At(_) => call.ints()[index - 1],
+            PathArgument::Plain(_) => libc::AT_FDCWD,
+        };
+        let start = match directory {
             _ if path.is_absolute() => format!("/proc/{id}/root"),
-            PathArgument::At(_) if call.int(index - 1) != libc::AT_FDCWD => {
-                format!("/proc/{id}/fd/{}", call.int(index - 1))
-            }
-            PathArgument::At(_) | PathArgument::Plain(_) => format!("/proc/{id}/cwd"),
+            libc::AT_FDCWD => format!("/proc/{id}/cwd"),
+            _ => format!("/proc/{id}/fd/{directory}"),
         };
         // Joining an empty path would add a slash, which only a directory can have.
         let relative = path.strip_prefix("/").unwrap_or(&path);
@@ -159,9 +176,8 @@ impl Tracer {
         let Some(last) = paths.last() else { return Ok(Outcome::Run) };
         let is_open = matches!(call.number, numbers::OPEN | libc::SYS_openat);
         if is_open && let Ok(file) = fs::metadata(last) {
-            let flags = call.int(if call.number == numbers::OPEN { 1 } else { 2 });
             // A health check may look at the time of a file that is only touched.
-            if file.is_file() && flags & libc::O_TRUNC != 0 {
+            if file.is_file() && open_flags(&call) & libc::O_TRUNC != 0 {
                 self.set_file_time(last);
             }
             return Ok(Outcome::Run);

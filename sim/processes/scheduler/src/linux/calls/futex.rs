@@ -7,62 +7,88 @@ use super::wait::Waiting;
 use super::{Handled, Outcome, fail, read_int};
 use crate::platform::state::{FutexWaiter, Tracer};
 use crate::platform::sys::from_int;
-use crate::platform::tracee::with_argument;
+use crate::platform::tracee::new_call;
 use crate::policy::Precision;
 
 const ALL_BITS: i32 = -1;
 
-fn is_shared(call: &Call) -> bool {
-    call.int(1) & libc::FUTEX_PRIVATE_FLAG == 0
+/// The arguments of `futex`, as its manual page describes them.
+struct Futex {
+    address: u64,
+    /// The command and its flags.
+    operation: i32,
+    /// The value that a wait expects, or the most threads to wake.
+    value: i32,
+    /// The address of the timeout. `FUTEX_WAKE_OP` has `second_limit` in its place.
+    timeout: u64,
+    /// The most threads to wake at the second address.
+    second_limit: i32,
+    second_address: u64,
+    bits: i32,
 }
 
-fn clock_of(call: &Call) -> i32 {
-    let operation = call.int(1);
-    let is_wall = operation & libc::FUTEX_CLOCK_REALTIME != 0
-        || operation & libc::FUTEX_CMD_MASK == libc::FUTEX_LOCK_PI;
-    if is_wall { libc::CLOCK_REALTIME } else { libc::CLOCK_MONOTONIC }
+impl Futex {
+    fn of(call: &Call) -> Futex {
+        let [address, _, _, timeout, second_address, _] = call.arguments;
+        let [_, operation, value, second_limit, _, bits] = call.ints();
+        Futex { address, operation, value, timeout, second_limit, second_address, bits }
+    }
+
+    const fn command(&self) -> i32 {
+        self.operation & libc::FUTEX_CMD_MASK
+    }
+
+    const fn is_shared(&self) -> bool {
+        self.operation & libc::FUTEX_PRIVATE_FLAG == 0
+    }
+
+    const fn clock(&self) -> i32 {
+        let is_wall = self.operation & libc::FUTEX_CLOCK_REALTIME != 0
+            || self.command() == libc::FUTEX_LOCK_PI;
+        if is_wall { libc::CLOCK_REALTIME } else { libc::CLOCK_MONOTONIC }
+    }
 }
 
 impl Tracer {
     pub(super) fn futex(&mut self, id: i32, call: Call) -> Handled {
-        let [address, _, _, timeout, second_address, _] = call.arguments;
-        let woken = match call.int(1) & libc::FUTEX_CMD_MASK {
-            libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET => return self.wait_for_futex(id, call),
-            libc::FUTEX_WAKE => self.wake_futex(id, address, call.int(2), ALL_BITS),
-            libc::FUTEX_WAKE_BITSET => self.wake_futex(id, address, call.int(2), call.int(5)),
+        let futex = Futex::of(&call);
+        let Futex { address, value: limit, .. } = futex;
+        let woken = match futex.command() {
+            libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET => return self.wait_for_futex(id, &futex),
+            libc::FUTEX_WAKE => self.wake_futex(id, address, limit, ALL_BITS),
+            libc::FUTEX_WAKE_BITSET => self.wake_futex(id, address, limit, futex.bits),
             libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => {
                 self.wake_futex(id, address, i32::MAX, ALL_BITS)
             }
             libc::FUTEX_WAKE_OP => {
                 self.thread(id).tracee.execute(call)?;
-                self.wake_futex(id, address, call.int(2), ALL_BITS)
-                    + self.wake_futex(id, second_address, call.int(3), ALL_BITS)
+                self.wake_futex(id, address, limit, ALL_BITS)
+                    + self.wake_futex(id, futex.second_address, futex.second_limit, ALL_BITS)
             }
             libc::FUTEX_LOCK_PI | libc::FUTEX_LOCK_PI2 => {
-                let deadline = self.absolute_deadline(id, timeout, clock_of(&call))?;
-                let operation = libc::FUTEX_TRYLOCK_PI | call.int(1) & libc::FUTEX_PRIVATE_FLAG;
-                let attempt = with_argument(call, 1, from_int(operation));
+                let deadline = self.absolute_deadline(id, futex.timeout, futex.clock())?;
+                let operation = libc::FUTEX_TRYLOCK_PI | futex.operation & libc::FUTEX_PRIVATE_FLAG;
+                let attempt = new_call(libc::SYS_futex, &[address, from_int(operation)]);
                 return self.retry(id, attempt, deadline, libc::ETIMEDOUT);
             }
             _ => return Ok(Outcome::Run),
         };
-        if is_shared(&call) {
+        if futex.is_shared() {
             let process = self.thread(id).process;
             self.wake_changed_futexes(|waiter| waiter.process != process);
         }
         Ok(Outcome::Return(woken))
     }
 
-    fn wait_for_futex(&mut self, id: i32, call: Call) -> Handled {
-        let [address, _, _, timeout, ..] = call.arguments;
-        let value = call.int(2);
+    fn wait_for_futex(&mut self, id: i32, futex: &Futex) -> Handled {
+        let Futex { address, value, timeout, .. } = *futex;
         self.futex_waiters.retain(|waiter| waiter.thread != id);
         if read_int(&self.memory(id), address)? != value {
             return Ok(fail(libc::EAGAIN));
         }
-        let has_bits = call.int(1) & libc::FUTEX_CMD_MASK == libc::FUTEX_WAIT_BITSET;
+        let has_bits = futex.command() == libc::FUTEX_WAIT_BITSET;
         let deadline = if has_bits {
-            self.absolute_deadline(id, timeout, clock_of(&call))?
+            self.absolute_deadline(id, timeout, futex.clock())?
         } else {
             self.relative_deadline(id, timeout, Format::Timespec)?
         };
@@ -72,8 +98,8 @@ impl Tracer {
             Waiting::Interrupted => fail(libc::EINTR),
             Waiting::Begun => {
                 let process = self.thread(id).process;
-                let bits = if has_bits { call.int(5) } else { ALL_BITS };
-                let is_shared = is_shared(&call);
+                let bits = if has_bits { futex.bits } else { ALL_BITS };
+                let is_shared = futex.is_shared();
                 self.futex_waiters.push(FutexWaiter {
                     thread: id,
                     process,

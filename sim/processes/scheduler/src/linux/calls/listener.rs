@@ -15,7 +15,7 @@ use crate::platform::descriptors::Substituted;
 use crate::platform::state::{Notification, Tracer};
 use crate::platform::sys::{self, to_size};
 use crate::platform::thread::NewDescriptor;
-use crate::platform::tracee::with_argument;
+use crate::platform::tracee::new_call;
 
 /// The data of a stop that stands for a notification.
 pub const LISTENER_MARK: i32 = 1;
@@ -33,7 +33,7 @@ fn return_instruction(action: u32) -> [u8; 8] {
 
 impl Tracer {
     pub(super) fn install_listener(&mut self, id: i32, call: Call) -> Handled {
-        let [_, flags, program, ..] = call.arguments;
+        let [operation, flags, program, ..] = call.arguments;
         if flags & libc::SECCOMP_FILTER_FLAG_NEW_LISTENER == 0 {
             return Ok(Outcome::Run);
         }
@@ -48,7 +48,8 @@ impl Tracer {
             }
         }
         write_bytes(&memory, address, &changed)?;
-        let install = with_argument(call, 1, flags & libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW);
+        let flags = flags & libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+        let install = new_call(call.number, &[operation, flags, program]);
         let result = self.thread(id).tracee.execute(install)?;
         write_bytes(&memory, address, &original)?;
         if result < 0 {
@@ -62,7 +63,8 @@ impl Tracer {
     /// The listener needs a message only for its address, which a filter cannot read. Some clients
     /// send each request with `sendmsg`, so this saves most notifications.
     pub(super) fn concerns_listener(&self, id: i32, call: Call) -> bool {
-        call.number != libc::SYS_sendmsg || self.memory(id).words(call.arguments[1]) != Some([0])
+        let [_socket, message, ..] = call.arguments;
+        call.number != libc::SYS_sendmsg || self.memory(id).words(message) != Some([0])
     }
 
     pub(super) fn notify_listener(&mut self, id: i32) -> Outcome {
@@ -80,10 +82,11 @@ impl Tracer {
     }
 
     pub(super) fn use_listener(&mut self, id: i32, call: Call) -> Handled {
-        let address = call.arguments[2];
-        let request = call.int(1) & 0xff;
+        let [_, _, address, ..] = call.arguments;
+        let [listener, code, ..] = call.ints();
+        let request = code & 0xff;
         if request == RECEIVE {
-            return self.receive_notification(id, call);
+            return self.receive_notification(id, listener, address);
         }
         let memory = self.memory(id);
         let thread = read_int(&memory, address)?;
@@ -114,8 +117,8 @@ impl Tracer {
         Ok(SUCCESS)
     }
 
-    fn receive_notification(&mut self, id: i32, call: Call) -> Handled {
-        let listener = self.open(id, call.int(0))?;
+    fn receive_notification(&mut self, id: i32, listener: i32, address: u64) -> Handled {
+        let listener = self.open(id, listener)?;
         if let Some(mut pipe) = listener.copy.filter(|pipe| sys::unread_bytes(pipe) > 0) {
             pipe.read_exact(&mut [0])?;
         }
@@ -129,10 +132,10 @@ impl Tracer {
         // `struct seccomp_notif` has the ID, the thread, the call, its address and its arguments.
         let memory = self.memory(id);
         memory.set_words(
-            call.arguments[2],
+            address,
             [thread.into(), thread.into(), number | i64::from(AUDIT_ARCH) << 32, 0],
         );
-        memory.set_words(call.arguments[2] + 32, arguments.map(u64::cast_signed));
+        memory.set_words(address + 32, arguments.map(u64::cast_signed));
         Ok(SUCCESS)
     }
 }

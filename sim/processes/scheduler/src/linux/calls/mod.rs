@@ -96,12 +96,13 @@ pub const fn work_of(number: i64) -> Work {
 
 /// Returns the feature that a call uses, if that would show the real time or leave the scheduler.
 fn unsupported_feature(call: &Call) -> Option<&'static str> {
+    let [flags, ..] = call.ints();
     match call.number {
         libc::SYS_io_submit => Some("Linux AIO"),
         libc::SYS_adjtimex | libc::SYS_clock_adjtime => Some("adjtimex"),
         libc::SYS_ptrace => Some("ptrace"),
         libc::SYS_setns => Some("setns"),
-        libc::SYS_unshare if call.int(0) & libc::CLONE_NEWNET != 0 => Some("network namespaces"),
+        libc::SYS_unshare if flags & libc::CLONE_NEWNET != 0 => Some("network namespaces"),
         _ => None,
     }
 }
@@ -176,7 +177,10 @@ impl Tracer {
             libc::SYS_connect if self.delays_send(id) => Ok(Outcome::Wait),
             libc::SYS_connect => self.connect(id, call),
             libc::SYS_setsockopt => Ok(self.set_socket_option(id, call)),
-            libc::SYS_getrandom => self.read_entropy(id, call.arguments[0], call.arguments[1]),
+            libc::SYS_getrandom => {
+                let [buffer, length, ..] = call.arguments;
+                self.read_entropy(id, buffer, length)
+            }
             // No fault of a test loses what the kernel has cached.
             libc::SYS_fsync | libc::SYS_fdatasync => Ok(SUCCESS),
             _ if self.thread(id).class == Class::Harness => self.dispatch_for_harness(id, call),

@@ -104,14 +104,15 @@ impl Tracer {
 
     pub(super) fn poll(&mut self, id: i32, call: Call) -> Handled {
         let [list, _, timeout, mask, ..] = call.arguments;
+        let [_, count, millis, ..] = call.ints();
         let has_millis = call.number == numbers::POLL;
         let deadline = if has_millis {
-            self.deadline_in_millis(id, call.int(2))
+            self.deadline_in_millis(id, millis)
         } else {
             self.relative_deadline(id, timeout, Format::Timespec)?
         };
         let memory = self.memory(id);
-        let mut bytes = read_bytes(&memory, list, count_of(call.int(1))? * POLLFD_SIZE)?;
+        let mut bytes = read_bytes(&memory, list, count_of(count)? * POLLFD_SIZE)?;
         let mut interests = Vec::new();
         for entry in bytes.as_chunks_mut::<POLLFD_SIZE>().0 {
             let [number @ .., low, high, _, _] = *entry;
@@ -131,18 +132,19 @@ impl Tracer {
 
     pub(super) fn select(&mut self, id: i32, call: Call) -> Handled {
         let [_, sets @ .., timeout, mask_holder] = call.arguments;
+        let [count, ..] = call.ints();
         let memory = self.memory(id);
         let is_plain = call.number == numbers::SELECT;
         let format = if is_plain { Format::Timeval } else { Format::Timespec };
         let deadline = self.relative_deadline(id, timeout, format)?;
         let [mask] =
             if is_plain || mask_holder == 0 { [0] } else { read_words(&memory, mask_holder)? };
-        let size = count_of(call.int(0))?.div_ceil(8);
+        let size = count_of(count)?.div_ceil(8);
         let mut interests = Vec::new();
         for (set, events) in sets.into_iter().zip(SELECT_EVENTS).filter(|(set, _)| *set != 0) {
             let bytes = read_bytes(&memory, set, size)?;
             let bits = bytes.iter().flat_map(|byte| (0..8).map(move |bit| byte >> bit & 1 == 1));
-            let members = (0..call.int(0)).zip(bits).filter(|(_, is_member)| *is_member);
+            let members = (0..count).zip(bits).filter(|(_, is_member)| *is_member);
             interests.extend(members.map(|(number, _)| Interest { number, events }));
         }
         let mut outcome = self.await_any(id, &interests, deadline, mask.cast_unsigned())?;
@@ -164,17 +166,14 @@ impl Tracer {
     }
 
     pub(super) fn epoll_wait(&mut self, id: i32, call: Call) -> Handled {
+        let [_, _, _, timeout, mask, _] = call.arguments;
+        let [epoll, _events, _capacity, millis, ..] = call.ints();
         let deadline = if call.number == libc::SYS_epoll_pwait2 {
-            self.relative_deadline(id, call.arguments[3], Format::Timespec)?
+            self.relative_deadline(id, timeout, Format::Timespec)?
         } else {
-            self.deadline_in_millis(id, call.int(3))
+            self.deadline_in_millis(id, millis)
         };
-        let mask = if call.number == numbers::EPOLL_WAIT { 0 } else { call.arguments[4] };
-        self.await_any(
-            id,
-            &[Interest { number: call.int(0), events: libc::POLLIN }],
-            deadline,
-            mask,
-        )
+        let mask = if call.number == numbers::EPOLL_WAIT { 0 } else { mask };
+        self.await_any(id, &[Interest { number: epoll, events: libc::POLLIN }], deadline, mask)
     }
 }

@@ -10,7 +10,7 @@ use super::wait::Waiting;
 use super::{Handled, Outcome, fail, read_int};
 use crate::platform::state::Tracer;
 use crate::platform::sys::from_int;
-use crate::platform::tracee::{new_call, with_argument};
+use crate::platform::tracee::new_call;
 use crate::policy::{Precision, STEP};
 
 /// The time between two attempts is this fraction of the time since the first, within limits.
@@ -74,15 +74,18 @@ impl Tracer {
     }
 
     pub(super) fn lock_file(&mut self, id: i32, call: Call) -> Handled {
-        let operation = match call.int(1) {
+        let [file, _, lock, ..] = call.arguments;
+        let [_, command, ..] = call.ints();
+        let without_wait = match command {
             libc::LOCK_SH | libc::LOCK_EX if call.number == libc::SYS_flock => {
-                call.int(1) | libc::LOCK_NB
+                command | libc::LOCK_NB
             }
             libc::F_SETLKW if call.number == libc::SYS_fcntl => libc::F_SETLK,
             libc::F_OFD_SETLKW if call.number == libc::SYS_fcntl => libc::F_OFD_SETLK,
             _ => return Ok(Outcome::Run),
         };
-        self.retry(id, with_argument(call, 1, from_int(operation)), None, libc::EAGAIN)
+        let attempt = new_call(call.number, &[file, from_int(without_wait), lock]);
+        self.retry(id, attempt, None, libc::EAGAIN)
     }
 
     pub(super) fn change_semaphores(&mut self, id: i32, call: Call) -> Handled {
@@ -99,8 +102,10 @@ impl Tracer {
     }
 
     pub(super) fn use_message_queue(&mut self, id: i32, call: Call) -> Handled {
-        let deadline = self.absolute_deadline(id, call.arguments[4], libc::CLOCK_REALTIME)?;
-        let attempt = with_argument(call, 4, self.zero_timeout(id));
+        let [queue, message, length, priority, timeout, _] = call.arguments;
+        let deadline = self.absolute_deadline(id, timeout, libc::CLOCK_REALTIME)?;
+        let no_wait = self.zero_timeout(id);
+        let attempt = new_call(call.number, &[queue, message, length, priority, no_wait]);
         let result = self.thread(id).tracee.execute(attempt)?;
         if result == failure(libc::ETIMEDOUT) {
             return Ok(self.back_off(id, deadline, libc::ETIMEDOUT));
@@ -111,19 +116,29 @@ impl Tracer {
     /// It is repeated whenever a child has exited.
     pub(super) fn wait_for_child(&mut self, id: i32, call: Call) -> Handled {
         let has_info = call.number == libc::SYS_waitid;
-        let index = if has_info { 3 } else { 2 };
-        if call.int(index) & libc::WNOHANG != 0 {
+        let options = match call.ints() {
+            [_kind, _child, _info, options, ..] if has_info => options,
+            [_child, _status, options, ..] => options,
+        };
+        if options & libc::WNOHANG != 0 {
             return Ok(Outcome::Run);
         }
-        let mut attempt = with_argument(call, index, from_int(call.int(index) | libc::WNOHANG));
-        if has_info && call.arguments[2] == 0 {
-            attempt.arguments[2] = self.scratch(id);
-        }
-        let result = self.thread(id).tracee.execute(attempt)?;
-        if result != 0
-            || (has_info
-                && read_int(&self.memory(id), attempt.arguments[2] + SIGINFO_PROCESS)? != 0)
-        {
+        let options = from_int(options | libc::WNOHANG);
+        let result;
+        let has_changed = if has_info {
+            let [kind, child, info, _, usage, _] = call.arguments;
+            // Only the `siginfo_t` shows whether `waitid` has found a child.
+            let info = if info == 0 { self.scratch(id) } else { info };
+            let attempt = new_call(call.number, &[kind, child, info, options, usage]);
+            result = self.thread(id).tracee.execute(attempt)?;
+            result != 0 || read_int(&self.memory(id), info + SIGINFO_PROCESS)? != 0
+        } else {
+            let [child, status, _, usage, ..] = call.arguments;
+            let attempt = new_call(call.number, &[child, status, options, usage]);
+            result = self.thread(id).tracee.execute(attempt)?;
+            result != 0
+        };
+        if has_changed {
             return Ok(Outcome::Return(result));
         }
         self.thread(id).progress.awaits_child = true;

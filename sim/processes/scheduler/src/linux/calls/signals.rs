@@ -99,6 +99,7 @@ impl Tracer {
 
     /// Does the same, but prefers another thread. `kill` does that if it gets the ID of one.
     fn deliver_signals_to(&mut self, id: i32, preferred: i32) {
+        // A signal may be for a process that has exited since.
         let (Some(process), Ok(status)) = (self.processes.get_mut(&id), Status::read(id)) else {
             return;
         };
@@ -128,8 +129,10 @@ impl Tracer {
 
     pub(super) fn send_signal(&mut self, id: i32, call: Call) -> Handled {
         let names_both = matches!(call.number, libc::SYS_tgkill | libc::SYS_rt_tgsigqueueinfo);
-        let target = call.int(usize::from(names_both));
-        let signal = call.int(usize::from(names_both) + 1);
+        let [target, signal] = match call.ints() {
+            [_process, thread, signal, ..] if names_both => [thread, signal],
+            [target, signal, ..] => [target, signal],
+        };
         if signal == 0 {
             return Ok(Outcome::Run);
         }
@@ -157,12 +160,13 @@ impl Tracer {
     }
 
     pub(super) fn wait_for_signal(&mut self, id: i32, call: Call) -> Handled {
+        let [set, _info, timeout, ..] = call.arguments;
         let mut deadline = None;
         if call.number == libc::SYS_rt_sigsuspend {
-            self.replace_signal_mask(id, call.arguments[0])?;
+            self.replace_signal_mask(id, set)?;
         } else if call.number == libc::SYS_rt_sigtimedwait {
-            deadline = self.relative_deadline(id, call.arguments[2], Format::Timespec)?;
-            let [awaited] = read_words(&self.memory(id), call.arguments[0])?;
+            deadline = self.relative_deadline(id, timeout, Format::Timespec)?;
+            let [awaited] = read_words(&self.memory(id), set)?;
             self.thread(id).progress.awaited_signals = awaited.cast_unsigned();
             self.thread(id).may_have_signal = true;
         }
@@ -175,8 +179,9 @@ impl Tracer {
 
     /// Notes whether a process has a handler for SIGSEGV.
     pub(super) fn set_fault_handler(&mut self, id: i32, call: Call) -> Handled {
-        if call.arguments[1] != 0 {
-            let [handler] = read_words(&self.memory(id), call.arguments[1])?;
+        let [_signal, action, ..] = call.arguments;
+        if action != 0 {
+            let [handler] = read_words(&self.memory(id), action)?;
             self.process_of(id).inherited.handles_faults =
                 handler.cast_unsigned() > from_size(libc::SIG_IGN);
         }
@@ -184,16 +189,18 @@ impl Tracer {
     }
 
     pub(super) fn create_signal_file(&mut self, id: i32, call: Call) -> Handled {
-        let [mask] = read_words(&self.memory(id), call.arguments[1])?.map(i64::cast_unsigned);
+        let [_, set, ..] = call.arguments;
+        let [existing, _, _size, flags, ..] = call.ints();
+        let [mask] = read_words(&self.memory(id), set)?.map(i64::cast_unsigned);
         let process = self.thread(id).process;
-        let mut result = i64::from(call.int(0));
+        let mut result = i64::from(existing);
         if result < 0 {
-            let flags = if call.number == numbers::SIGNALFD { 0 } else { call.int(3) };
+            let flags = if call.number == numbers::SIGNALFD { 0 } else { flags };
             let Substituted { number, substitute } = self.create_substitute(id, flags)?;
             self.signal_files.push(SignalFile { substitute, process, mask });
             result = number;
         } else {
-            let inode = self.open(id, call.int(0))?.id.inode;
+            let inode = self.open(id, existing)?.id.inode;
             let file = self.signal_files.iter_mut().find(|file| file.substitute.inode == inode);
             file.ok_or_else(invalid_argument)?.mask = mask;
         }

@@ -33,8 +33,10 @@ const TCP_TIMEOUT: Nanos = 500 * MILLISECOND;
 
 /// Reads the address of `bind` or `connect`.
 fn address_of(memory: &Memory, call: &Call) -> Option<Address> {
-    let length = usize::try_from(call.int(2)).ok()?.min(MAX_ADDRESS_SIZE);
-    Address::decode(&read_bytes(memory, call.arguments[1], length).ok()?)
+    let [_, address, ..] = call.arguments;
+    let [_, _, length, ..] = call.ints();
+    let length = usize::try_from(length).ok()?.min(MAX_ADDRESS_SIZE);
+    Address::decode(&read_bytes(memory, address, length).ok()?)
 }
 
 /// Returns the same path for every name of a socket.
@@ -101,14 +103,16 @@ impl Tracer {
     }
 
     pub(super) fn set_socket_option(&mut self, id: i32, call: Call) -> Outcome {
-        let is_set = read_int(&self.memory(id), call.arguments[3]).is_ok_and(|value| value != 0);
-        match [call.int(1), call.int(2)] {
+        let [_socket, level, option, ..] = call.ints();
+        let [_, _, _, address, ..] = call.arguments;
+        let is_set = read_int(&self.memory(id), address).is_ok_and(|value| value != 0);
+        match [level, option] {
             [libc::IPPROTO_TCP, libc::TCP_NODELAY] if is_set => {}
             [libc::IPPROTO_TCP, libc::TCP_NODELAY | libc::TCP_CORK]
             | [libc::SOL_SOCKET, libc::SO_RCVBUF | libc::SO_SNDBUF] => return SUCCESS,
             // They would close a connection after real time.
             [libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT] => return SUCCESS,
-            [libc::SOL_SOCKET, option] if TIMESTAMP_OPTIONS.contains(&option) => {
+            [libc::SOL_SOCKET, _] if TIMESTAMP_OPTIONS.contains(&option) => {
                 self.note_unsupported(id, "the timestamps of packets");
             }
             _ => {}
@@ -118,7 +122,7 @@ impl Tracer {
 
     pub(super) fn bind(&mut self, id: i32, call: Call) -> Handled {
         let Some(address) = address_of(&self.memory(id), &call) else { return Ok(Outcome::Run) };
-        let socket = self.copy(id, call.int(0))?;
+        let socket = self.copy(id, call.descriptor())?;
         if let Address::Internet(address) = address
             && address.port() == 0
             && self.has_private_network()
@@ -139,7 +143,7 @@ impl Tracer {
     }
 
     pub(super) fn connect(&mut self, id: i32, call: Call) -> Handled {
-        let socket = self.copy(id, call.int(0))?;
+        let socket = self.copy(id, call.descriptor())?;
         match address_of(&self.memory(id), &call) {
             Some(Address::Internet(address)) => {
                 let address = SocketAddr::new(address.ip().to_canonical(), address.port());
@@ -221,7 +225,7 @@ impl Tracer {
         self.sockets.has_outside_peer = true;
         self.note(Disturbance::OutsideServer { address: peer.clone() });
         let thread = self.thread(id);
-        let descriptor = Descriptor { process: thread.process, number: call.int(0) };
+        let descriptor = Descriptor { process: thread.process, number: call.descriptor() };
         if thread.class != Class::Harness
             && let Some(target) = descriptor.target()
         {

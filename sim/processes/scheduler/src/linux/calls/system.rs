@@ -11,7 +11,7 @@ use super::{Handled, Outcome, SUCCESS, read_words, write_bytes};
 use crate::platform::clock;
 use crate::platform::state::Tracer;
 use crate::platform::sys::{from_size, to_size};
-use crate::platform::tracee::with_argument;
+use crate::platform::tracee::new_call;
 use crate::policy::Work;
 
 /// With one CPU, runtimes would start fewer threads, and so hide races.
@@ -79,18 +79,24 @@ impl Tracer {
         if clock::has_spent_reads(&memory, page) && self.policy.charge(id, Work::ClockReads) {
             return Outcome::Wait;
         }
-        let has_clock = call.number == libc::SYS_clock_gettime;
-        let clock = if has_clock { call.int(0) } else { libc::CLOCK_REALTIME };
+        let clock = match (call.number, call.ints()) {
+            (libc::SYS_clock_gettime, [clock, ..]) => clock,
+            _ => libc::CLOCK_REALTIME,
+        };
         let time =
             if is_simulated(clock) { clock::read(clock, &memory, page) } else { self.cpu_time(id) };
-        if has_clock {
-            memory.set_words(call.arguments[1], Format::Timespec.encode(time));
-        } else if call.number == libc::SYS_gettimeofday {
-            memory.set_words(call.arguments[0], Format::Timeval.encode(time));
-            memory.set_words(call.arguments[1], [0]);
-        } else {
-            memory.set_words(call.arguments[0], [time / SECOND]);
-            return Outcome::Return(time / SECOND);
+        match (call.number, call.arguments) {
+            (libc::SYS_clock_gettime, [_clock, address, ..]) => {
+                memory.set_words(address, Format::Timespec.encode(time));
+            }
+            (libc::SYS_gettimeofday, [address, zone, ..]) => {
+                memory.set_words(address, Format::Timeval.encode(time));
+                memory.set_words(zone, [0]);
+            }
+            (_, [address, ..]) => {
+                memory.set_words(address, [time / SECOND]);
+                return Outcome::Return(time / SECOND);
+            }
         }
         SUCCESS
     }
@@ -104,40 +110,48 @@ impl Tracer {
     /// Suggests an address that does not depend on the other memory. The address of a thread is its
     /// `pthread_t`, from which librdkafka derives its random numbers.
     pub(super) fn map_stack(&mut self, id: i32, call: Call) -> Handled {
-        let [0, length, ..] = call.arguments else { return Ok(Outcome::Run) };
+        let [0, length, access, flags, file, offset] = call.arguments else {
+            return Ok(Outcome::Run);
+        };
         let process = self.process_of(id);
         let start = (process.inherited.page / STACK_REGION).saturating_sub(2) * STACK_REGION;
         let address = start + process.stack_bytes % STACK_REGION;
         process.stack_bytes = process.stack_bytes.wrapping_add(length);
-        self.thread(id).tracee.execute(with_argument(call, 0, address)).map(Outcome::Return)
+        let suggested = new_call(call.number, &[address, length, access, flags, file, offset]);
+        self.thread(id).tracee.execute(suggested).map(Outcome::Return)
     }
 
     pub(super) fn read_usage(&mut self, id: i32, call: Call) -> Handled {
         let memory = self.memory(id);
-        let [first, second, ..] = call.arguments;
+        let buffer = match (call.number, call.arguments) {
+            (libc::SYS_getrusage, [_who, buffer, ..]) => buffer,
+            (_, [buffer, ..]) => buffer,
+        };
         if call.number == libc::SYS_times {
-            memory.set_words(first, [self.cpu_time(id) / CLOCK_TICK, 0, 0, 0]);
+            memory.set_words(buffer, [self.cpu_time(id) / CLOCK_TICK, 0, 0, 0]);
             return Ok(Outcome::Return(self.now() / CLOCK_TICK));
         } else if call.number == libc::SYS_getrusage {
-            write_bytes(&memory, second, &[0; 144])?;
-            memory.set_words(second, Format::Timeval.encode(self.cpu_time(id)));
+            write_bytes(&memory, buffer, &[0; 144])?;
+            memory.set_words(buffer, Format::Timeval.encode(self.cpu_time(id)));
             return Ok(SUCCESS);
         }
         // `struct sysinfo` has the uptime, three loads, six sizes and the number of processes.
         self.thread(id).tracee.execute(call)?;
-        let [_, _, _, _, total] = read_words(&memory, first)?;
-        memory.set_words(first, [self.now() / SECOND, 0, 0, 0, total, total / 2, 0, 0, 0, 0, 1]);
+        let [_, _, _, _, total] = read_words(&memory, buffer)?;
+        memory.set_words(buffer, [self.now() / SECOND, 0, 0, 0, total, total / 2, 0, 0, 0, 0, 1]);
         Ok(SUCCESS)
     }
 
     pub(super) fn describe_cpus(&self, id: i32, call: Call) -> Handled {
         let memory = self.memory(id);
         if call.number == libc::SYS_sched_getaffinity {
-            write_bytes(&memory, call.arguments[2], &((1_u64 << CPUS) - 1).to_ne_bytes())?;
+            let [_thread, _size, set, ..] = call.arguments;
+            write_bytes(&memory, set, &((1_u64 << CPUS) - 1).to_ne_bytes())?;
             return Ok(Outcome::Return(8));
         }
-        for address in call.arguments[..2].iter().filter(|address| **address != 0) {
-            write_bytes(&memory, *address, &[0; 4])?;
+        let [cpu, node, ..] = call.arguments;
+        for address in [cpu, node].into_iter().filter(|address| *address != 0) {
+            write_bytes(&memory, address, &[0; 4])?;
         }
         Ok(SUCCESS)
     }

@@ -85,10 +85,10 @@ impl Tracer {
 
     pub fn expire_timer(&mut self, id: i32) {
         let now = self.now();
-        let Some(timer @ &mut Timer { due: Some(due), interval, .. }) = self.timers.get_mut(&id)
-        else {
-            return;
-        };
+        let timer = self.timers.get_mut(&id).expect("the policy knows only existing timers");
+        let due = timer.due.expect("only a timer that is set can expire");
+        let interval = timer.interval;
+        assert!(due <= now, "a timer does not expire early");
         let count = 1 + (now - due).checked_div(interval).unwrap_or(0);
         timer.due = (interval > 0).then(|| due + count * interval);
         timer.count += count;
@@ -128,22 +128,23 @@ impl Tracer {
             )
         });
         let mut old = self.setting_of(timer);
-        let is_query = call.number == libc::SYS_getitimer;
         if call.number == numbers::ALARM {
-            let value = i64::from(call.int(0).cast_unsigned()) * SECOND;
+            let [seconds, ..] = call.ints();
+            let value = i64::from(seconds.cast_unsigned()) * SECOND;
             self.set_timer(timer, Setting { value, interval: 0 }, false);
             return Ok(Outcome::Return(round_up(old.value, SECOND) / SECOND));
-        } else if call.int(0) != libc::ITIMER_REAL {
-            old = Setting::default();
-        } else if !is_query {
-            self.set_timer(
-                timer,
-                self.read_setting(id, call.arguments[1], Format::Timeval)?,
-                false,
-            );
         }
-        self.memory(id)
-            .set_words(call.arguments[if is_query { 1 } else { 2 }], old.encode(Format::Timeval));
+        let [which, ..] = call.ints();
+        let (new_address, old_address) = match (call.number, call.arguments) {
+            (libc::SYS_getitimer, [_, current, ..]) => (None, current),
+            (_, [_, new, old, ..]) => (Some(new), old),
+        };
+        if which != libc::ITIMER_REAL {
+            old = Setting::default();
+        } else if let Some(address) = new_address {
+            self.set_timer(timer, self.read_setting(id, address, Format::Timeval)?, false);
+        }
+        self.memory(id).set_words(old_address, old.encode(Format::Timeval));
         Ok(SUCCESS)
     }
 
@@ -155,12 +156,14 @@ impl Tracer {
         }
         let memory = self.memory(id);
         let process = self.thread(id).process;
-        let number = read_int(&memory, call.arguments[2])?;
+        let [clock, ..] = call.ints();
+        let [_, event_address, number_address, ..] = call.arguments;
+        let number = read_int(&memory, number_address)?;
         // The first ints of `struct sigevent`, with their defaults.
         let mut event = [number, 0, libc::SIGALRM, libc::SIGEV_SIGNAL, 0];
-        if call.arguments[1] != 0 {
+        if event_address != 0 {
             for (index, field) in (0..).zip(&mut event) {
-                *field = read_int(&memory, call.arguments[1] + 4 * index)?;
+                *field = read_int(&memory, event_address + 4 * index)?;
             }
         }
         let [value @ .., signal, method, inner_thread] = event;
@@ -174,23 +177,25 @@ impl Tracer {
             },
             _ => Expiry::Signal { process, thread: None, info },
         };
-        self.add_timer(id, TimerName::Posix { process, number }, call.int(0), expiry);
+        self.add_timer(id, TimerName::Posix { process, number }, clock, expiry);
         Ok(SUCCESS)
     }
 
     pub(super) fn create_timer_file(&mut self, id: i32, call: Call) -> Handled {
         self.delete_closed_timer_files();
-        let Substituted { number, substitute } = self.create_substitute(id, call.int(1))?;
+        let [clock, flags, ..] = call.ints();
+        let Substituted { number, substitute } = self.create_substitute(id, flags)?;
         let name = TimerName::File { inode: substitute.inode };
-        self.add_timer(id, name, call.int(0), Expiry::Readable(substitute));
+        self.add_timer(id, name, clock, Expiry::Readable(substitute));
         Ok(Outcome::Return(number))
     }
 
     pub(super) fn use_timer(&mut self, id: i32, call: Call) -> Handled {
-        let mut name = TimerName::Posix { process: self.thread(id).process, number: call.int(0) };
+        let [number, ..] = call.ints();
+        let mut name = TimerName::Posix { process: self.thread(id).process, number };
         let mut pipe = None;
         if matches!(call.number, libc::SYS_timerfd_settime | libc::SYS_timerfd_gettime) {
-            let opened = self.open(id, call.int(0))?;
+            let opened = self.open(id, number)?;
             name = TimerName::File { inode: opened.id.inode };
             pipe = opened.copy;
         }
@@ -202,13 +207,16 @@ impl Tracer {
                 return Ok(Outcome::Run);
             }
             libc::SYS_timer_gettime | libc::SYS_timerfd_gettime => {
-                self.memory(id).set_words(call.arguments[1], old)
+                let [_, address, ..] = call.arguments;
+                self.memory(id).set_words(address, old);
             }
             _ => {
-                let setting = self.read_setting(id, call.arguments[2], Format::Timespec)?;
-                self.set_timer(timer, setting, call.int(1) & libc::TIMER_ABSTIME != 0);
+                let [_, flags, ..] = call.ints();
+                let [_, _, new_address, old_address, ..] = call.arguments;
+                let setting = self.read_setting(id, new_address, Format::Timespec)?;
+                self.set_timer(timer, setting, flags & libc::TIMER_ABSTIME != 0);
                 pipe.iter().for_each(drain);
-                self.memory(id).set_words(call.arguments[3], old);
+                self.memory(id).set_words(old_address, old);
             }
         }
         Ok(SUCCESS)

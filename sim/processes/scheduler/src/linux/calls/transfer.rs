@@ -30,9 +30,10 @@ struct Buffer {
 }
 
 fn message_flags(call: &Call) -> i32 {
-    match call.number {
-        libc::SYS_recvfrom | libc::SYS_recvmmsg | libc::SYS_sendto => call.int(3),
-        libc::SYS_recvmsg | libc::SYS_sendmsg => call.int(2),
+    match (call.number, call.ints()) {
+        (libc::SYS_recvfrom | libc::SYS_sendto, [_socket, _buffer, _length, flags, ..]) => flags,
+        (libc::SYS_recvmmsg, [_socket, _messages, _count, flags, ..]) => flags,
+        (libc::SYS_recvmsg | libc::SYS_sendmsg, [_socket, _message, flags, ..]) => flags,
         _ => 0,
     }
 }
@@ -41,16 +42,17 @@ fn message_flags(call: &Call) -> i32 {
 fn offset_of(call: &Call) -> Option<u64> {
     let has_offset =
         matches!(call.number, libc::SYS_pread64 | libc::SYS_preadv | libc::SYS_preadv2);
-    Some(call.arguments[3]).filter(|offset| has_offset && *offset != u64::MAX)
+    let [_file, _buffer, _length, offset, ..] = call.arguments;
+    Some(offset).filter(|offset| has_offset && *offset != u64::MAX)
 }
 
 /// Returns the number of bytes for which a call with `MSG_WAITALL` waits.
 fn awaited_length(memory: &Memory, call: &Call) -> io::Result<u64> {
-    match call.number {
+    match (call.number, call.arguments) {
         _ if message_flags(call) & libc::MSG_WAITALL == 0 => Ok(0),
-        libc::SYS_recvfrom => Ok(call.arguments[2]),
-        _ => {
-            let [_, _, vector, count] = read_words(memory, call.arguments[1])?;
+        (libc::SYS_recvfrom, [_socket, _buffer, length, ..]) => Ok(length),
+        (_, [_socket, message, ..]) => {
+            let [_, _, vector, count] = read_words(memory, message)?;
             let buffers = read_vector(memory, vector.cast_unsigned(), count.cast_unsigned())?;
             Ok(buffers.iter().fold(0, |sum, buffer| buffer.length.saturating_add(sum)))
         }
@@ -58,10 +60,11 @@ fn awaited_length(memory: &Memory, call: &Call) -> io::Result<u64> {
 }
 
 fn may_block(file: &File, call: &Call) -> bool {
-    let forbids_waiting = match call.number {
-        libc::SYS_preadv2 | libc::SYS_pwritev2 => call.int(5) & libc::RWF_NOWAIT != 0,
-        libc::SYS_splice => call.int(5).cast_unsigned() & libc::SPLICE_F_NONBLOCK != 0,
-        libc::SYS_tee => call.int(3).cast_unsigned() & libc::SPLICE_F_NONBLOCK != 0,
+    let forbids_waiting = match (call.number, call.ints()) {
+        (libc::SYS_preadv2 | libc::SYS_pwritev2, [.., flags]) => flags & libc::RWF_NOWAIT != 0,
+        (libc::SYS_splice, [.., flags]) | (libc::SYS_tee, [_, _, _, flags, ..]) => {
+            flags.cast_unsigned() & libc::SPLICE_F_NONBLOCK != 0
+        }
         _ => message_flags(call) & libc::MSG_DONTWAIT != 0,
     };
     !forbids_waiting && !flags_of(file).contains(OFlag::O_NONBLOCK)
@@ -153,13 +156,17 @@ impl Tracer {
     }
 
     pub(super) fn read(&mut self, id: i32, call: Call) -> Handled {
-        if self.leads_to_parent(id, call.int(0)) || message_flags(&call) & libc::MSG_DONTWAIT != 0 {
+        if self.leads_to_parent(id, call.descriptor())
+            || message_flags(&call) & libc::MSG_DONTWAIT != 0
+        {
             return Ok(Outcome::Run);
         }
-        let Opened { kind, id: file_id, copy: Some(file) } = self.open(id, call.int(0))? else {
+        let Opened { kind, id: file_id, copy: Some(file) } = self.open(id, call.descriptor())?
+        else {
             return Ok(Outcome::Run);
         };
-        let mut buffer = Buffer { address: call.arguments[1], length: call.arguments[2] };
+        let [_, address, length, ..] = call.arguments;
+        let mut buffer = Buffer { address, length };
         let has_vector =
             matches!(call.number, libc::SYS_readv | libc::SYS_preadv | libc::SYS_preadv2);
         if has_vector && kind != Kind::Socket {
@@ -206,11 +213,14 @@ impl Tracer {
 
     /// Waits until the source of `splice` or `tee` has bytes, and its destination has room.
     pub(super) fn splice(&mut self, id: i32, call: Call) -> Handled {
-        let source = self.copy(id, call.int(0))?;
+        let source = self.copy(id, call.descriptor())?;
         if !sys::is_ready(&source, libc::POLLIN, 0) {
             return self.run_when_ready(id, call, source, libc::POLLIN);
         }
-        let destination = call.int(if call.number == libc::SYS_splice { 2 } else { 1 });
+        let destination = match (call.number, call.ints()) {
+            (libc::SYS_splice, [_source, _offset, destination, ..]) => destination,
+            (_, [_source, destination, ..]) => destination,
+        };
         let destination = self.copy(id, destination)?;
         self.run_when_ready(id, call, destination, libc::POLLOUT)
     }
@@ -222,14 +232,14 @@ impl Tracer {
     }
 
     pub(super) fn write(&mut self, id: i32, call: Call) -> Handled {
-        if self.leads_to_parent(id, call.int(0)) {
+        if self.leads_to_parent(id, call.descriptor()) {
             return Ok(Outcome::Run);
         }
         // These calls work only on sockets, so the delay needs no copy of the descriptor.
         if matches!(call.number, libc::SYS_sendto | libc::SYS_sendmsg) && self.delays_send(id) {
             return Ok(Outcome::Wait);
         }
-        let Opened { kind, id: file_id, copy } = self.open(id, call.int(0))?;
+        let Opened { kind, id: file_id, copy } = self.open(id, call.descriptor())?;
         let Some(file) = copy.filter(|_| matches!(kind, Kind::Pipe | Kind::Socket | Kind::Other))
         else {
             self.file_times.insert(file_id, self.wall_time());

@@ -96,19 +96,23 @@ impl Tracer {
 
     pub(super) fn sleep(&mut self, id: i32, call: Call) -> Handled {
         let has_clock = call.number == libc::SYS_clock_nanosleep;
-        let index = if has_clock { 2 } else { 0 };
-        let is_absolute = has_clock && call.int(1) & libc::TIMER_ABSTIME != 0;
+        let [timeout, remaining] = match call.arguments {
+            [_clock, _flags, timeout, remaining, ..] if has_clock => [timeout, remaining],
+            [timeout, remaining, ..] => [timeout, remaining],
+        };
+        let [clock, flags, ..] = call.ints();
+        let is_absolute = has_clock && flags & libc::TIMER_ABSTIME != 0;
         let deadline = if is_absolute {
-            self.absolute_deadline(id, call.arguments[index], call.int(0))?
+            self.absolute_deadline(id, timeout, clock)?
         } else {
-            self.relative_deadline(id, call.arguments[index], Format::Timespec)?
+            self.relative_deadline(id, timeout, Format::Timespec)?
         };
         Ok(match self.wait_until(id, deadline, Precision::Exact) {
             Waiting::Begun => Outcome::Wait,
             Waiting::TimedOut => SUCCESS,
             Waiting::Interrupted => {
                 if !is_absolute {
-                    self.write_remaining(id, call.arguments[index + 1], Format::Timespec, deadline);
+                    self.write_remaining(id, remaining, Format::Timespec, deadline);
                 }
                 fail(libc::EINTR)
             }
