@@ -143,11 +143,6 @@ impl Database {
         self.server.take()
     }
 
-    /// Returns whether its server uses the simulated clock of the trial.
-    pub const fn has_simulated_clock(&self) -> bool {
-        matches!(&self.server, Some(server) if server.clock().is_simulated())
-    }
-
     /// Returns whether no other copy uses its server. Only such a server can crash.
     pub const fn has_own_server(&self) -> bool {
         self.server.is_some()

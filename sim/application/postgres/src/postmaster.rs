@@ -28,7 +28,7 @@ impl Postmaster {
     ) -> io::Result<Postmaster> {
         let log = data.with_extension("log");
         let spawning = seedlog_supervisor::lock_spawning();
-        let child = clock.spawn(command.stderr(create_private_file(&log)?))?;
+        let child = command.stderr(create_private_file(&log)?).spawn()?.into();
         drop(spawning);
         let mut postmaster = Postmaster { process: ServerProcess::new(child, clock) };
         if postmaster.process.wait_until(|| is_ready(data), is_interrupted)? != Startup::Ready {

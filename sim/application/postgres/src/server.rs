@@ -216,13 +216,7 @@ impl Server {
     }
 
     /// Returns the catalog and the limits of an unused copy.
-    pub fn scope(&self, database: &str) -> Scope {
-        let run = self.template.run.clone();
-        Scope::new(run, database, self.policy, self.objects.clone(), Clock::real(), None)
-    }
-
-    /// Is like [`Server::scope`] for a copy from [`Server::copy_on`].
-    pub fn scope_on(&self, database: &Database, clock: &Clock) -> Scope {
+    pub fn scope(&self, database: &Database, clock: &Clock) -> Scope {
         let run = database.run.clone();
         let own_server = database.has_own_server().then(|| database.availability.clone());
         Scope::new(
@@ -263,11 +257,6 @@ impl Server {
         let name = self.template.run.copy(number);
         self.template.copy(&name).map_err(|error| error.to_string())?;
         Ok(Database::new(&self.template, name, number, None))
-    }
-
-    /// Creates a copy of the template, which uses a clock if the server is private.
-    pub fn copy_on(&self, clock: &Clock) -> Result<Database, String> {
-        if clock.is_simulated() { self.copy_for_trial(clock) } else { self.copy() }
     }
 
     /// Makes a copy with its own server the template of [`Server::copy_for_trial`]. No other copy

@@ -105,22 +105,8 @@ struct Shared {
 }
 
 impl Proxy {
-    pub fn start(upstream: Upstream, interceptor: Arc<dyn Interceptor>) -> io::Result<Self> {
-        Self::start_on(upstream, interceptor, &Clock::real(), ServerClock::Own)
-    }
-
     /// Starts a proxy whose work keeps a clock from being idle.
-    pub fn start_on(
-        upstream: Upstream,
-        interceptor: Arc<dyn Interceptor>,
-        clock: &Clock,
-        server_clock: ServerClock,
-    ) -> io::Result<Self> {
-        Self::start_with(upstream.into_framing(), interceptor, clock, server_clock)
-    }
-
-    /// Is like [`Proxy::start_on`] for any protocol.
-    pub fn start_with(
+    pub fn start(
         framing: Arc<dyn Framing>,
         interceptor: Arc<dyn Interceptor>,
         clock: &Clock,

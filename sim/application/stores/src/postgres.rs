@@ -94,7 +94,7 @@ impl Store for Server {
             .copy_for_trial(clock)
             .map_err(|message| StoreError::new(StoreErrorKind::Start, message))?;
         Ok(Box::new(Trial {
-            scope: Arc::new(self.scope_on(&database, clock)),
+            scope: Arc::new(Server::scope(self, &database, clock)),
             database,
             clock: clock.clone(),
             user: self.user().into(),

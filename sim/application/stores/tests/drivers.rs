@@ -101,7 +101,7 @@ fn check_program(product: &Product, store: &dyn Store, mut command: Command) {
     let mut trial = store.start_trial(&clock).unwrap();
     let recorder = Arc::new(Recorder::default());
     let proxy =
-        Proxy::start_with(trial.framing(), recorder.clone(), &clock, trial.server_clock()).unwrap();
+        Proxy::start(trial.framing(), recorder.clone(), &clock, trial.server_clock()).unwrap();
     for variable in product.variables {
         let mut value = variable.value.to_owned();
         for (placeholder, text) in trial.placeholders()(proxy.address()) {

@@ -76,14 +76,6 @@ impl Clock {
         SystemTime::now()
     }
 
-    /// Starts a command whose processes use this clock.
-    ///
-    /// # Errors
-    /// Fails as [`Command::spawn`] does.
-    pub fn spawn(&self, command: &mut Command) -> io::Result<Child> {
-        Child::start(command, &|| None)
-    }
-
     /// Starts a server of one process. It reads the exact time, but its timeouts may expire up to
     /// 5 s late. The times of files are not simulated for it.
     ///
@@ -91,7 +83,7 @@ impl Clock {
     /// Fails as [`Command::spawn`] does.
     pub fn spawn_server(&self, command: &mut Command) -> io::Result<Child> {
         self.scheduler.into_iter().for_each(Scheduler::prepare_server);
-        self.spawn(command)
+        command.spawn().map(Child::from)
     }
 
     /// Declares that a client waits for a server of [`Clock::spawn_server`]. A timeout is then late

@@ -67,8 +67,8 @@ fn drive(controller: &Controller, script: &str) -> Run {
     let clock = Clock::current();
     let mut command = Command::new("/bin/sh");
     command.args(["-c", script]).current_dir(&*PROGRAMS).stdout(Stdio::piped());
-    let mut child = clock.spawn(&mut command).unwrap();
-    let mut stdout = child.take_stdout().unwrap();
+    let mut child = command.spawn().unwrap();
+    let mut stdout = child.stdout.take().unwrap();
     let reader = thread::spawn(move || io::read_to_string(&mut stdout).unwrap());
     loop {
         let idle = controller.idle(Activity::Working);

@@ -130,17 +130,19 @@ fn check_any_login(scope: &Scope, database: &Database) {
 }
 
 fn check_simulated_clock(server: &Server) {
-    if seedlog_scheduler::check().is_ok() {
-        let start_time = std::time::UNIX_EPOCH.elapsed().unwrap();
-        let settings = Settings { start_time, copy_number: 1_000, ..Settings::default() };
-        let running = seedlog_scheduler::start(&settings, &|_| check_scheduled_copy(server));
-        running.unwrap().wait().unwrap();
+    if let Err(reason) = seedlog_scheduler::check() {
+        // The test harness would capture the output of `eprintln!`.
+        return writeln!(std::io::stderr(), "skipped the simulated clock: {reason}").unwrap();
     }
+    let start_time = std::time::UNIX_EPOCH.elapsed().unwrap();
+    let settings = Settings { start_time, copy_number: 1_000, ..Settings::default() };
+    let running = seedlog_scheduler::start(&settings, &|_| check_scheduled_copy(server));
+    running.unwrap().wait().unwrap();
 }
 
 fn check_scheduled_copy(server: &Server) {
     let clock = Clock::current();
-    let mut database = server.copy_on(&clock).unwrap();
+    let mut database = server.copy_for_trial(&clock).unwrap();
     let mut client = database.run.connect(database.name()).unwrap();
     let sql = "RESET ALL; CREATE TABLE lease AS SELECT now() + '20s' AS until; SHOW TimeZone";
     assert_eq!(client.query_one(sql).unwrap().text(0), "Asia/Tokyo");
@@ -150,7 +152,7 @@ fn check_scheduled_copy(server: &Server) {
     client.query("DELETE FROM lease WHERE until <= now()").unwrap();
     drop(client);
     assert_eq!(database.read(), Ok(Some(Vec::new())));
-    check_any_login(&server.scope_on(&database, &clock), &database);
+    check_any_login(&server.scope(&database, &clock), &database);
     check_crash(&mut database);
     let Address::Unix(socket) = database.address() else { panic!("the server uses TCP") };
     drop(database);
@@ -158,8 +160,8 @@ fn check_scheduled_copy(server: &Server) {
 }
 
 /// Checks what the catalog says about the objects that a migration adds.
-fn check_objects(server: &Server, database: &str) {
-    let scope = server.scope(database);
+fn check_objects(server: &Server, database: &Database) {
+    let scope = server.scope(database, &Clock::real());
     let sql = "CREATE TABLE pg_payments (n int);
         CREATE FUNCTION to_ledger() RETURNS int LANGUAGE sql AS 'DELETE FROM large RETURNING 1';
         CREATE FUNCTION wrapper() RETURNS int STABLE LANGUAGE sql AS 'SELECT to_ledger()';
@@ -168,7 +170,7 @@ fn check_objects(server: &Server, database: &str) {
         CREATE FUNCTION reload() RETURNS trigger LANGUAGE plpgsql
             AS 'BEGIN PERFORM pg_reload_conf(); END';
         CREATE TRIGGER t AFTER INSERT ON large EXECUTE FUNCTION reload()";
-    session(server, database).query(sql).unwrap();
+    session(server, database.name()).query(sql).unwrap();
     scope.invalidate();
     let objects = scope.objects().unwrap();
     let name = |text: &str| Name::parse(&tokenize(text.as_bytes())).unwrap();
@@ -223,7 +225,7 @@ fn each_copy_reports_only_its_changes() {
         client.query(sql).unwrap();
         assert_eq!(read(&mut second), [expected]);
     }
-    check_objects(&server, second.name());
+    check_objects(&server, &second);
     check_sequences_and_floats(&server);
     server.accept_any_login().unwrap();
     check_simulated_clock(&server);

@@ -119,7 +119,8 @@ impl Fixture {
         let (decisions, receiver) = channel();
         let remote = Remote { events: sender, decisions: receiver };
         let interceptor = Arc::new(Mutex::new(Some(remote)));
-        let proxy = Proxy::start_on(upstream, interceptor, clock, ServerClock::Own).unwrap();
+        let proxy =
+            Proxy::start(upstream.into_framing(), interceptor, clock, ServerClock::Own).unwrap();
         let client = Wire::new(TcpStream::connect(proxy.address()).unwrap());
         Self { proxy, client, listener, events, decisions }
     }

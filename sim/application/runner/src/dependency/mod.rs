@@ -200,12 +200,8 @@ impl Proxies {
                 traffic: self.traffic.clone(),
                 scope: scope.clone(),
             });
-            let proxy = Proxy::start_with(
-                framing.clone(),
-                endpoint.clone(),
-                &self.traffic.clock,
-                *server_clock,
-            );
+            let proxy =
+                Proxy::start(framing.clone(), endpoint.clone(), &self.traffic.clock, *server_clock);
             let proxy = proxy.map_err(|error| DependencyError::Proxy {
                 name: classifier.name.to_string(),
                 source: error,

@@ -85,7 +85,7 @@ impl Balancer {
             && !std::mem::replace(&mut self.has_seen_server, true)
             && port::open_address(first).is_some()
         {
-            self.proxy = Proxy::start_with(
+            self.proxy = Proxy::start(
                 self.targets.clone(),
                 Arc::new(Unobserved),
                 &parameters.clock,

@@ -122,7 +122,7 @@ impl Fixture {
         let trial = store.start_trial(&clock).unwrap();
         let recorder = Recorder::default();
         let interceptor = Arc::new(recorder.clone());
-        let proxy = Proxy::start_with(trial.framing(), interceptor, &clock, ServerClock::Shared);
+        let proxy = Proxy::start(trial.framing(), interceptor, &clock, ServerClock::Shared);
         Some(Fixture { proxy: proxy.unwrap(), recorder, trial, _store: store })
     }
 

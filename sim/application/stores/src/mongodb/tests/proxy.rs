@@ -80,7 +80,7 @@ pub struct Fixture {
 impl Fixture {
     pub fn new(framing: Arc<dyn Framing>, log: Log) -> Fixture {
         let recorder = Arc::new(Recorder { log: log.clone(), values: Vec::new() });
-        let proxy = Proxy::start_with(framing, recorder, &Clock::real(), ServerClock::Shared);
+        let proxy = Proxy::start(framing, recorder, &Clock::real(), ServerClock::Shared);
         Fixture { proxy: proxy.unwrap(), log }
     }
 

@@ -86,7 +86,7 @@ impl Application {
         let recorder = Recorder::default();
         let interceptor = Arc::new(recorder.clone());
         let proxy =
-            Proxy::start_with(framing, interceptor, &Clock::real(), ServerClock::Shared).unwrap();
+            Proxy::start(framing, interceptor, &Clock::real(), ServerClock::Shared).unwrap();
         let socket = Socket::connect(&Address::Tcp(vec![proxy.address()])).unwrap();
         let mut channel = Channel::new(Peer::new(Arc::new(socket)));
         let greeting = Greeting::read(&mut channel).unwrap();
