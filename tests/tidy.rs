@@ -454,7 +454,10 @@ fn libraries_do_not_depend_on_the_command_line() {
 fn the_judge_depends_on_no_server_proxy_or_clock() {
     let mut used = library_dependencies("seedlog-judge");
     used.retain(|name| name.starts_with("seedlog-") || name == "tokio");
-    assert_eq!(Vec::from_iter(used), ["seedlog-catalog", "seedlog-judge", "seedlog-schemas"]);
+    assert_eq!(
+        Vec::from_iter(used),
+        ["seedlog-catalog", "seedlog-judge", "seedlog-schemas", "seedlog-text"]
+    );
 }
 
 #[test]

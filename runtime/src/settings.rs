@@ -302,12 +302,8 @@ pub fn lines(path: &Path) -> Result<Vec<Entry>, SettingError> {
     let shown = path.display();
     let bytes = std::fs::read(path)
         .map_err(|error| SettingError::Unreadable { path: path.into(), source: error })?;
-    if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
-        return Err(SettingError::Utf16 { path: path.into() });
-    }
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
     let is_toml = path.extension().is_some_and(|kind| kind.eq_ignore_ascii_case("toml"));
-    let items = if is_toml { from_toml(bytes) } else { from_properties(bytes) };
+    let items = if is_toml { from_toml(&bytes) } else { from_properties(&bytes) };
     let items =
         items.map_err(|(line, reason)| SettingError::Syntax { path: path.into(), line, reason })?;
     let with_source = |(line, name, value)| (name, value, format!("{shown}:{line}"));
@@ -317,12 +313,18 @@ pub fn lines(path: &Path) -> Result<Vec<Entry>, SettingError> {
 /// The line number, name and value of each setting, or the first error with its line number.
 type Items = Result<Vec<(usize, String, String)>, (usize, String)>;
 
-/// Parses a `.properties` file as UTF-8 if it is valid, and otherwise as Latin-1, like Java.
+/// Parses a `.properties` file. If it is not Unicode, it is read as Latin-1, as in Java.
 fn from_properties(bytes: &[u8]) -> Items {
-    let is_utf8 = std::str::from_utf8(bytes).is_ok();
-    let encoding = if is_utf8 { encoding_rs::UTF_8 } else { encoding_rs::WINDOWS_1252 };
+    let text = seedlog_text::decode(bytes);
+    let lines = match &text {
+        Err(error) if bytes.contains(&0) => {
+            return Err((error.line, "the file has NUL bytes; save it as UTF-8".to_owned()));
+        }
+        Ok(text) => PropertiesIter::new_with_encoding(text.as_bytes(), encoding_rs::UTF_8),
+        Err(_) => PropertiesIter::new(bytes),
+    };
     let mut items = Vec::new();
-    for line in PropertiesIter::new_with_encoding(bytes, encoding) {
+    for line in lines {
         let line = line.map_err(|error| (error.line_number().unwrap_or(1), error.to_string()))?;
         let number = line.line_number();
         if let LineContent::KVPair(name, value) = line.consume_content() {
@@ -334,11 +336,10 @@ fn from_properties(bytes: &[u8]) -> Items {
 
 /// Parses TOML with Kafka's names: `log.retention.ms = 1000`, or `retention.ms = 1000` in `[log]`.
 fn from_toml(bytes: &[u8]) -> Items {
-    let line_at = |at: usize| 1 + bytes[..at].iter().filter(|byte| **byte == b'\n').count();
-    let text = std::str::from_utf8(bytes).map_err(|error| {
-        (line_at(error.valid_up_to()), "the file is not valid UTF-8".to_owned())
-    })?;
-    let table = DeTable::parse(text).map_err(|error| {
+    let text = seedlog_text::decode(bytes)
+        .map_err(|error| (error.line, "the file is not valid UTF-8".to_owned()))?;
+    let line_at = |at: usize| 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
+    let table = DeTable::parse(&text).map_err(|error| {
         let at = error.span().map_or(0, |span: Range<usize>| span.start);
         (line_at(at), error.message().to_owned())
     })?;
@@ -414,6 +415,10 @@ mod tests {
             let settings = file(name, text.as_bytes()).unwrap_or_else(|e| panic!("{name}{e}"));
             assert_eq!((settings.values.len(), retention(&settings)), (1, "60000"), "{name}");
         }
+        let wide = "\u{feff}log.retention.ms=60000".encode_utf16().flat_map(u16::to_le_bytes);
+        for bytes in [wide.collect(), b"# \xe9\nlog.retention.ms=60000".to_vec()] {
+            assert_eq!(retention(&file("encoded.properties", &bytes).unwrap()), "60000");
+        }
     }
 
     #[test]
@@ -424,7 +429,7 @@ mod tests {
             ("c.toml", b"a = 1\nlog.retention.ms =\n", ":2: "),
             ("d.toml", b"\n\nlog.retention.ms = 1979-05-27", ":3: log.retention.ms: expected"),
             ("e.toml", b"x = \"\xff\"", ":1: the file is not valid UTF-8"),
-            ("f.properties", b"\xff\xfea\0", ": the file is UTF-16; save it as UTF-8"),
+            ("f.properties", b"a\0=\x001\0", ":1: the file has NUL bytes; save it as UTF-8"),
         ];
         for (name, text, expected) in cases {
             let error = file(name, text).expect_err(name);

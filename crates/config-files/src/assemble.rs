@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog_text::letters;
+
 use crate::cache::Cache;
 use crate::client_names::owner;
 use crate::delivery::is_kafka_delivery;
@@ -12,7 +14,6 @@ use crate::manifest::{Manifest, VariableSet};
 use crate::model::{ConfigFile, Error, Format, Input, Loader, Options, Origin, SUPPORTED};
 use crate::placeholder::Resolver;
 use crate::source::{Application, Source};
-use crate::text::letters;
 use crate::{build_file, flat, framework};
 
 /// The most environments with which one application is read.

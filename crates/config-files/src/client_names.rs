@@ -1,7 +1,8 @@
 //! The names of client settings in Kafka 4.0 and librdkafka 2.15 that may affect delivery.
 
+use seedlog_text::is_listed;
+
 use crate::origin::Scope;
-use crate::text::is_listed;
 
 const PRODUCER: &str = "acks request.required.acks retries message.send.max.retries batch.size \
     batch.num.messages buffer.memory compression.type delivery.timeout.ms message.timeout.ms \
@@ -41,7 +42,7 @@ pub fn owner(name: &str) -> Option<Scope> {
 
 /// Returns the name of a producer's or consumer's setting from any spelling of it.
 pub fn from_any_spelling(key: &str) -> Option<&'static str> {
-    let key = crate::text::letters(key);
+    let key = seedlog_text::letters(key);
     let mut names = [PRODUCER, CONSUMER, COMMON].into_iter().flat_map(|it| it.split(' '));
     names.find(|name| name.bytes().filter(|c| *c != b'.').eq(key.bytes()))
 }

@@ -1,6 +1,6 @@
 //! Tells from its words whether a key may affect delivery.
 
-use crate::text::{contains_any, is_listed, letters, words};
+use seedlog_text::{contains_any, is_listed, letters, words};
 
 /// A key with one of these words is about security, logging or monitoring.
 const OTHER_SUBJECTS: &str = "ssl tls sasl jaas oauth oauthbearer kerberos security log4j logging \

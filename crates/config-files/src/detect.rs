@@ -1,5 +1,7 @@
 //! Detects the syntax of a file, and parses it.
 
+use seedlog_text::letters;
+
 use crate::delivery::{is_kafka_delivery, may_affect_delivery};
 use crate::found::Found;
 use crate::location::Syntax;
@@ -8,7 +10,7 @@ use crate::model::{Error, Format, SUPPORTED};
 use crate::properties::{check_length, is_comment};
 use crate::secret::is_key;
 use crate::source::Source;
-use crate::text::{base_name, letters};
+use crate::text::base_name;
 use crate::{client_names, describe, flat, framework, infra, json, nested, text, yaml};
 
 /// The tables that only a scenario has.

@@ -1,8 +1,9 @@
 //! Writes a changed setting in the syntax of its file.
 
+use seedlog_text::is_listed;
+
 use crate::location::{Addition, Location, Spelling, Syntax};
 use crate::model::{ConfigFile, Edit, Format, Scope};
-use crate::text::is_listed;
 
 const SERVER: &str = "--bootstrap-server \"$BOOTSTRAP_SERVER\"";
 /// The file of an edit to a variable that no file has.

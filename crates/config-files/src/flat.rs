@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use seedlog_text::is_listed;
+
 use crate::client_names::owner;
 use crate::delivery::is_kafka_delivery;
 use crate::found::Found;
@@ -11,7 +13,6 @@ use crate::nested;
 use crate::placeholder::Resolver;
 use crate::properties::{Section, is_single_word};
 use crate::source::Source;
-use crate::text::is_listed;
 
 /// A file is about Kafka if one of its keys has one of these words.
 const KAFKA_WORDS: &str = "kafka bootstrap broker brokers topic producer consumer acks linger \

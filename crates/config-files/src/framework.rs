@@ -10,12 +10,14 @@ mod quarkus;
 mod tests;
 mod variables;
 
+use seedlog_text::{is_listed, letters};
+
 use crate::delivery::is_kafka_delivery;
 use crate::found::Found;
 use crate::location::{Pair, Syntax};
 use crate::model::{Error, Format};
 use crate::source::{Application, Source};
-use crate::text::{base_name, is_listed, letters, starts_with_any};
+use crate::text::{base_name, starts_with_any};
 use crate::{flat, spring};
 
 /// The most keys that an application may have.

@@ -23,12 +23,12 @@ use container::{Container, is_broker_variable};
 use dotenv::Interpolator;
 use files::Files;
 pub use kubernetes::config_maps;
+use seedlog_text::contains_any;
 
 use crate::found::Found;
 use crate::location::{Location, Syntax};
 use crate::manifest::{Deployed, Embedded, Manifest, ManifestKind};
 use crate::model::{Content, ContentKind, Error, Format, Loader, Options};
-use crate::text::contains_any;
 use crate::yaml::Node;
 
 /// Everything in the manifests. Each cluster and group of topics has its name as its part.

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use seedlog_text::{contains_any, is_listed, letters};
+
 use crate::client_names::{from_any_spelling, owner};
 use crate::delivery::{is_kafka_delivery, may_affect_delivery};
 use crate::found::Found;
@@ -13,7 +15,6 @@ use crate::model::{Format, Options, Scope, Value};
 use crate::placeholder::Resolver;
 use crate::secret::quotable;
 use crate::source::Source;
-use crate::text::{contains_any, is_listed, letters};
 
 /// The dotted names that `client_names` lacks.
 const OTHER_NAMES: &str =

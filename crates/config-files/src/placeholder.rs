@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog_text::letters;
+
 use crate::found::Found;
 use crate::location::{Location, Pair};
 use crate::secret::{holds_secret, is_key, is_secret_name};
-use crate::text::{letters, relaxed};
+use crate::text::relaxed;
 use crate::{MAX_BYTES, Options, Value};
 
 const MAX_DEPTH: usize = 16;
@@ -89,7 +91,7 @@ impl<'a> Resolver<'a> {
         self.is_ambiguous = false;
         let value = match self.expand(&pair.value, 0) {
             Ok(text) if holds_secret(&text) => Value::Secret,
-            Ok(text) => Value::Text(text.trim().to_owned()),
+            Ok(text) => Value::Text(text.trim_ascii().to_owned()),
             Err(_) if holds_secret(&without_placeholders(&pair.value)) => Value::Secret,
             Err(value) => value,
         };

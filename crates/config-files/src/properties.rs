@@ -1,12 +1,16 @@
 //! Parses Java properties, with the additions of librdkafka's and kcat's files.
+//!
+//! As in Java, only the spaces of ASCII separate a key from its value.
 
 use std::sync::Arc;
+
+use seedlog_text::words;
 
 use crate::delivery::may_affect_delivery;
 use crate::location::{Location, Pair, Syntax};
 use crate::model::{Error, Note, Origin};
 use crate::secret::{is_key, is_secret_name, quotable};
-use crate::text::{lines, words};
+use crate::text::lines;
 
 /// The pairs under one `[section]` header, or between two of Spring's `#---` separators.
 #[derive(Default)]
@@ -52,7 +56,7 @@ pub fn parse(file: &Arc<str>, text: &str) -> Result<Parsed, Error> {
     let mut section = Section::default();
     let mut lines = lines(text);
     while let Some((number, line)) = lines.next() {
-        let trimmed = line.trim();
+        let trimmed = line.trim_ascii();
         if trimmed.starts_with("<<<<<<<") {
             let message = "the file has an unresolved merge conflict";
             return Err(Error::new(Some(number), message, "keep one of the two versions"));
@@ -61,22 +65,22 @@ pub fn parse(file: &Arc<str>, text: &str) -> Result<Parsed, Error> {
             parsed.notes.push(directive(at(number), trimmed));
             continue;
         }
-        if trimmed.strip_suffix('{').is_some_and(|name| is_key(name.trim_end())) {
+        if trimmed.strip_suffix('{').is_some_and(|name| is_key(name.trim_ascii_end())) {
             let message =
                 "the file has `name { .. }` blocks, as in HOCON or JAAS, which are not read";
             let fix = "copy the Kafka settings to a file with one `name=value` on each line";
             return Err(Error::new(Some(number), message, fix));
         }
         let header = header(trimmed).map(|name| (number, name.to_ascii_lowercase()));
-        if header.is_some() || ["#---", "!---"].contains(&line.trim_end()) {
+        if header.is_some() || ["#---", "!---"].contains(&line.trim_ascii_end()) {
             let next = Section { header, pairs: Vec::new() };
             parsed.sections.push(std::mem::replace(&mut section, next));
         } else if !is_comment(trimmed) {
             let mut logical = String::new();
-            let mut part = line.trim_start();
+            let mut part = line.trim_ascii_start();
             while (part.len() - part.trim_end_matches('\\').len()) % 2 == 1 {
                 logical.push_str(&part[..part.len() - 1]);
-                part = lines.next().map_or("", |(_, next)| next.trim_start());
+                part = lines.next().map_or("", |(_, next)| next.trim_ascii_start());
             }
             logical.push_str(part);
             match pair(file, &logical, number, &mut notes) {
@@ -118,7 +122,7 @@ pub fn is_comment(line: &str) -> bool {
 
 fn header(line: &str) -> Option<&str> {
     let (name, rest) = line.strip_prefix('[')?.split_once(']')?;
-    is_comment(rest.trim()).then_some(name.trim())
+    is_comment(rest.trim_ascii()).then_some(name.trim_ascii())
 }
 
 /// Returns whether a pair is really the rest of a credential whose continuation is broken.
@@ -142,18 +146,18 @@ fn pair(
     notes: &mut Vec<(u32, &'static str)>,
 ) -> Option<Pair> {
     let option = ["-X ", "-X", "export "].iter().find_map(|start| line.strip_prefix(start));
-    let body = option.unwrap_or(line).trim_start();
+    let body = option.unwrap_or(line).trim_ascii_start();
     let mut is_escaped = false;
     let end = body.find(|c: char| {
-        let is_end = !is_escaped && (c == '=' || c == ':' || c.is_whitespace());
+        let is_end = !is_escaped && (c == '=' || c == ':' || c.is_ascii_whitespace());
         is_escaped = !is_escaped && c == '\\';
         is_end
     })?;
     let key = unescape(&body[..end]);
     let key = unquote(&key).unwrap_or(&key).to_owned();
-    let rest = body[end..].trim_start();
+    let rest = body[end..].trim_ascii_start();
     let after_separator = rest.strip_prefix(['=', ':']);
-    let raw = after_separator.unwrap_or(rest).trim_start();
+    let raw = after_separator.unwrap_or(rest).trim_ascii_start();
     // Without these checks, a pasted passphrase or Base64 text would become a key.
     let is_name = key.contains('.') || is_single_word(&key);
     let is_plausible = match after_separator {
@@ -167,11 +171,11 @@ fn pair(
         return None;
     }
     let location = Location::new(file, number, Syntax::Properties, &line[..line.len() - raw.len()]);
-    let mut value = raw.trim_end();
+    let mut value = raw.trim_ascii_end();
     if !is_secret_name(&key) {
         let comment = [" #", "\t#", " //", " ; "].iter().filter_map(|it| value.find(it)).min();
         if let Some(at) = comment {
-            value = value[..at].trim_end();
+            value = value[..at].trim_ascii_end();
             notes.push((number, COMMENT));
         }
         if let Some(inner) = unquote(value) {

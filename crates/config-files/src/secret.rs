@@ -1,6 +1,6 @@
 //! Decides which text of a file may be returned or quoted.
 
-use crate::text::letters;
+use seedlog_text::letters;
 
 const SECRET_WORDS: [&str; 13] = [
     "password",

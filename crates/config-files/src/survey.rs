@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use seedlog_text::{contains_any, is_listed, letters};
+
 use crate::cache::Cache;
 use crate::delivery::is_kafka_delivery;
 use crate::detect::{self, Detected};
@@ -9,7 +11,7 @@ use crate::found::Found;
 use crate::manifest::Manifest;
 use crate::model::{ConfigFile, Content, ContentKind, Error, Format, MAX_BYTES, Options, Scope};
 use crate::source::Source;
-use crate::text::{base_name, contains_any, is_listed, letters};
+use crate::text::base_name;
 use crate::{assemble, flat, framework, infra, nested, spring, text};
 
 const EXTENSIONS: &str = "properties props yml yaml json conf config cfg ini toml hocon txt";
@@ -64,16 +66,20 @@ pub fn survey_cached(name: &str, bytes: &[u8], cache: &mut Cache) -> Result<Vec<
             ];
             Ok(kinds.into_iter().flatten().map(whole).collect())
         }
+        Err(error) if extension == "txt" && is_undecodable_description(bytes) => Err(error),
         _ if extension == "txt" => Ok(Vec::new()),
         Ok(Detected::Manifest(manifest)) => of_manifest(&manifest),
         Ok(Detected::Source(source)) => Ok(Vec::from_iter(of_source(&source))),
         Err(error) => {
-            let start = &bytes[..bytes.len().min(MAX_BYTES)];
-            let text =
-                text::decode(start).unwrap_or_else(|_| String::from_utf8_lossy(start).into());
+            let decoded = text::decode(bytes);
+            let is_undecodable = decoded.is_err() && bytes.len() <= MAX_BYTES;
+            let text = decoded.unwrap_or_else(|_| text::searchable(bytes));
+            // Color codes can hide the keys of a client from `has_delivery_settings`.
+            let may_be_client = is_undecodable && letters(&text).contains("bootstrapservers");
             // The error appears when the application of a broken companion is read.
             let is_companion = framework::is_application(name) || base.starts_with("appsettings");
             if detect::has_delivery_settings(&text)
+                || may_be_client
                 || is_companion && letters(&text).contains("kafka")
             {
                 Err(error)
@@ -85,6 +91,12 @@ pub fn survey_cached(name: &str, bytes: &[u8], cache: &mut Cache) -> Result<Vec<
     contents.map_err(|error| error.in_file(name))
 }
 
+/// Returns whether a file seems to be the output of `--describe`, but cannot be decoded.
+fn is_undecodable_description(bytes: &[u8]) -> bool {
+    text::decode(bytes).is_err()
+        && contains_any(&text::searchable(bytes), "PartitionCount synonyms={")
+}
+
 /// Returns a note for each variable that may affect delivery, in a file that is not read. The
 /// Dockerfile of a broker has the role [`Scope::Broker`].
 pub fn unread_variables(name: &str, bytes: &[u8]) -> ConfigFile {
@@ -94,7 +106,7 @@ pub fn unread_variables(name: &str, bytes: &[u8]) -> ConfigFile {
     if !(base.starts_with("dockerfile") || is_data && !is_of_tool(name)) {
         return found.finish();
     }
-    let text = text::decode(bytes).unwrap_or_default();
+    let text = text::decode(bytes).unwrap_or_else(|_| text::searchable(bytes));
     if base.starts_with("dockerfile") && contains_any(&text, "KAFKA_PROCESS_ROLES KAFKA_CFG_") {
         found.roles.insert(Scope::Broker);
     }

@@ -247,10 +247,9 @@ fn encodings_and_line_ends_do_not_change_the_result() {
             format!("\u{feff}{text}").into_bytes(),
             text.replace('\n', "\r\n").into_bytes(),
             text.replace('\n', "\r").into_bytes(),
-            text.replace(' ', "\u{a0}").replace('"', "”").into_bytes(),
-            encoding_rs::WINDOWS_1252.encode(&text).0.into_owned(),
+            [sample.as_bytes(), b"# \xe9\n"].concat(),
             [0xfeff].into_iter().chain(units()).flat_map(u16::to_le_bytes).collect(),
-            units().flat_map(u16::to_be_bytes).collect(),
+            [0xfeff].into_iter().chain(units()).flat_map(u16::to_be_bytes).collect(),
         ];
         for bytes in forms {
             assert_eq!(
@@ -259,6 +258,37 @@ fn encodings_and_line_ends_do_not_change_the_result() {
             );
         }
     }
+}
+
+#[test]
+fn text_that_a_client_would_misread_is_an_error_also_in_a_directory() {
+    let wide = |text: &str| Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+    let colored = "\x1b[32mbootstrap.servers\x1b[0m=a\n\x1b[32macks\x1b[0m=1";
+    let cases: [(&str, &[u8], &str); 11] = [
+        ("a.properties", &wide("acks=1\n"), "UTF-16 without a byte order mark"),
+        ("a.txt", &wide(DESCRIBE), "UTF-16 without a byte order mark"),
+        ("a.properties", colored.as_bytes(), "color codes"),
+        ("a.properties", b"acks=all\xa0", "not UTF-8"),
+        ("a.properties", "acks=“all”".as_bytes(), "U+201C"),
+        ("a.properties", "acks\u{a0}= all # safe".as_bytes(), "U+00A0"),
+        ("a.properties", "a=1\n\u{feff}ac\u{200b}ks=all".as_bytes(), "U+FEFF"),
+        ("a.env", "export KAFKA_ACKS=‘all’".as_bytes(), "U+2018"),
+        ("a.json", "{\n“Acks”: “All”\n}".as_bytes(), "U+201C"),
+        ("application.yml", "spring.kafka.producer:\n\u{a0}\u{a0}acks: 1".as_bytes(), "U+00A0"),
+        ("a.yml", b"```yaml\nspring.kafka.producer:\n  acks: 1\n```", "Markdown"),
+    ];
+    for (name, bytes, cause) in cases {
+        let error = read(name, bytes, &Options::default()).unwrap_err();
+        assert!(error.message.contains(cause), "{}: expected {cause}", error.message);
+        assert_eq!(survey(name, bytes), Err(error));
+    }
+}
+
+#[test]
+fn comments_and_messages_may_have_any_character() {
+    let text = "# “acks”: 0\nacks=1\napp.title=“Shop”\napp.retry.hint=Don’t go — wait\n\
+        app.retry.label=请重试，谢谢";
+    assert_eq!(entries(&file("a.properties", text))[0], "acks=1");
 }
 
 #[test]
@@ -331,7 +361,7 @@ proptest! {
     fn no_input_panics(
         sample in prop::sample::select(vec![PROPERTIES, SPRING, STRIMZI, DESCRIBE]),
         changes in prop::collection::vec(
-            (any::<prop::sample::Index>(), 0..9_usize, "[\\\\${}:=\\[\\]\n \"'&*#é€0-9-]{0,4}"),
+            (any::<prop::sample::Index>(), 0..9_usize, "[\\\\${}:=\\[\\]\n \"'&*#é€\u{a0}\u{2003}0-9-]{0,4}"),
             1..6,
         ),
     ) {

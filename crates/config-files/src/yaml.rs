@@ -222,6 +222,9 @@ fn syntax_error(info: &str, line: usize, source: &[&str], is_json: bool) -> Erro
     if source.get(line - 1).is_some_and(is_tabbed) {
         return Error::new(number, "the line is indented with a tab", "indent YAML with spaces");
     }
+    if source.get(line - 1).is_some_and(|text| text.trim_start().starts_with("```")) {
+        return Error::new(number, "the line is a fence of Markdown", "remove both fences");
+    }
     // The parser quotes the file after a colon or a backtick.
     let cause = info.split(['`', '"']).next().and_then(|it| it.split(": ").next()).unwrap_or("");
     if cause.contains("recursion") {

@@ -125,7 +125,7 @@ impl Entry {
 /// Returns the entries of a file with any line ends.
 #[must_use]
 pub fn entries(file: &str) -> Vec<Entry> {
-    let file = file.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
+    let file = file.replace("\r\n", "\n").replace('\r', "\n");
     let mut entries = Vec::new();
     let mut rest = file.as_str();
     let mut line = 1;

@@ -58,7 +58,7 @@ pub enum SchemaError {
     Unreadable { source: io::Error },
     #[error("the schema is larger than 1 MiB; remove the types that are not used")]
     TooLarge,
-    #[error("line {line} is not UTF-8 or UTF-16 text; save the file as UTF-8")]
+    #[error("line {line} is not UTF-8, or UTF-16 with a byte order mark; save the file as UTF-8")]
     InvalidEncoding { line: usize },
     #[error("the file is empty; give an Avro, Protobuf or JSON Schema file")]
     Empty,

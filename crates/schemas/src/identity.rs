@@ -1,5 +1,7 @@
 //! Decides from the name of a field what it identifies.
 
+use seedlog_text::words;
+
 /// The things of which each record usually has a new one.
 const PER_RECORD: &str = "event message msg request transaction txn tx idempotency dedup dedupe \
                           deduplication command operation";
@@ -41,18 +43,4 @@ impl IdKind {
             _ => None,
         }
     }
-}
-
-/// The lowercase words of an identifier.
-pub fn words(name: &str) -> Vec<String> {
-    let mut spaced = String::new();
-    let mut previous = ' ';
-    for c in name.chars() {
-        if c.is_uppercase() && previous.is_lowercase() {
-            spaced.push(' ');
-        }
-        spaced.push(if c.is_alphanumeric() { c } else { ' ' });
-        previous = c;
-    }
-    spaced.split_whitespace().map(str::to_lowercase).collect()
 }

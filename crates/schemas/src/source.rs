@@ -3,7 +3,6 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use serde_json::Value;
 
 use crate::error::SchemaError;
@@ -19,17 +18,9 @@ pub fn read(path: &Path) -> Result<String, SchemaError> {
     if bytes.len() > MAX_SCHEMA_BYTES {
         return Err(SchemaError::TooLarge);
     }
-    let fallback: &Encoding = match bytes[..] {
-        [0, _, ..] => UTF_16BE,
-        [_, 0, ..] => UTF_16LE,
-        _ => UTF_8,
-    };
-    let (text, _, malformed) = fallback.decode(&bytes);
+    let text = seedlog_text::decode(&bytes)
+        .map_err(|error| SchemaError::InvalidEncoding { line: error.line })?;
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
-    if malformed || text.contains('\0') {
-        let line = text.lines().take_while(|line| !line.contains(['\0', '\u{fffd}'])).count() + 1;
-        return Err(SchemaError::InvalidEncoding { line });
-    }
     if text.trim().is_empty() {
         return Err(SchemaError::Empty);
     }

@@ -1,9 +1,10 @@
 //! The outline of a generated value: what each field holds, and which field carries the token.
 
+use seedlog_text::{is_listed, words};
 use serde_json::Value;
 
 use crate::error::SchemaError;
-use crate::identity::{IdKind, words};
+use crate::identity::IdKind;
 use crate::limits::Budget;
 use crate::value::list;
 
@@ -222,12 +223,8 @@ pub fn controls_behavior(path: &str) -> bool {
     const LAST_WORDS: &str = "status state type kind version priority level action op operation \
                               currency retries attempts duration timeout ttl interval";
     let words = words(path.rsplit('.').next().unwrap_or(path));
-    let is_listed = words.last().is_some_and(|last| is_in(LAST_WORDS, last));
-    IdKind::of(path).is_none() && (is_listed || is_time(&words) || is_duration(&words))
-}
-
-fn is_in(list: &str, word: &str) -> bool {
-    list.split(' ').any(|listed| listed == word)
+    let has_last_word = words.last().is_some_and(|last| is_listed(LAST_WORDS, last));
+    IdKind::of(path).is_none() && (has_last_word || is_time(&words) || is_duration(&words))
 }
 
 /// Tells a length of time, such as `baking_time` or `delayMs`, from a point in time.
@@ -238,11 +235,11 @@ fn is_duration(words: &[String]) -> bool {
     const EVENTS: &str = "booking meeting opening closing starting ending posting shipping \
                           billing reading sending boarding landing reporting ping";
     let words = words.iter().map(String::as_str);
-    let words = words.filter(|word| !is_in("in s sec secs seconds ms millis minutes", word));
+    let words = words.filter(|word| !is_listed("in s sec secs seconds ms millis minutes", word));
     match Vec::from_iter(words)[..] {
-        [.., activity, "time"] if activity.ends_with("ing") => !is_in(EVENTS, activity),
-        [.., activity, "time"] => is_in(ACTIVITIES, activity) || is_in(WAITS, activity),
-        [.., last] => is_in(WAITS, last),
+        [.., activity, "time"] if activity.ends_with("ing") => !is_listed(EVENTS, activity),
+        [.., activity, "time"] => is_listed(ACTIVITIES, activity) || is_listed(WAITS, activity),
+        [.., last] => is_listed(WAITS, last),
         [] => false,
     }
 }

@@ -1,10 +1,12 @@
 //! Finds the expressions whose value a name may have.
 
+use seedlog_text::is_listed;
+
 use crate::files::Ecosystem;
 use crate::lexer::Class;
 use crate::program::{MAX_OCCURRENCES, Program, SELF, is_declaration, nearest};
 use crate::syntax::{Function, Span};
-use crate::text::{is_listed, is_upper_case};
+use crate::text::is_upper_case;
 
 #[derive(Clone, Copy)]
 pub struct Binding<'a> {

@@ -1,7 +1,8 @@
 //! Splits build and lock files into lines and words.
 
+use seedlog_text::contains_any;
+
 use crate::model::Input;
-use crate::text::contains_any;
 
 pub fn words(text: &str) -> impl Iterator<Item = &str> {
     let is_separator =

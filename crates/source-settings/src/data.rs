@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog_text::{contains_any, is_listed, letters};
+
 use crate::files::{ancestors, base_name, directory};
 use crate::model::{Input, Place};
-use crate::text::{contains_any, is_listed, is_upper_case, last_name, letters};
+use crate::text::{is_upper_case, last_name};
 
 /// A key with its value.
 #[derive(Clone)]

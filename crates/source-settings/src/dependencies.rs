@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog_text::{contains_any, is_listed};
+
 use crate::build_text::{lines, words};
 use crate::files::{Ecosystem, Kind, ancestors, base_name, described_module, kind};
 use crate::libraries::{CLIENT_WORDS, HELPER_WORDS, LIBRARIES};
 use crate::library::Library;
 use crate::model::{DeclaredVersion, Input, Place, Version};
-use crate::text::{contains_any, is_listed};
 use crate::versions::{java_client_version, stated_version, version};
 
 pub struct Dependency {

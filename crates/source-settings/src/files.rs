@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use crate::text::{contains_any, is_listed, last_name};
+use seedlog_text::{contains_any, is_listed};
+
+use crate::text::last_name;
 
 /// The languages that share their libraries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

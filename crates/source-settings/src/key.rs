@@ -1,6 +1,6 @@
 //! The settings that are read.
 
-use crate::text::letters;
+use seedlog_text::letters;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {

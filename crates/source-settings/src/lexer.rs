@@ -40,7 +40,7 @@ const LOOKAHEAD: usize = 200;
 
 pub fn tokens<'a>(name: &str, text: &'a str, ecosystem: Ecosystem) -> Vec<Token<'a>> {
     let mut lexer = Lexer {
-        rest: text.trim_start_matches('\u{feff}'),
+        rest: text,
         ecosystem,
         is_scala: name.ends_with(".scala"),
         line: 1,

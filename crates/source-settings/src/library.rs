@@ -1,8 +1,10 @@
 //! How a client library is described.
 
+use seedlog_text::is_listed;
+
 use crate::files::Ecosystem;
 use crate::key::{Key, Role};
-use crate::text::{is_listed, last_name};
+use crate::text::last_name;
 
 /// The simulated client that behaves most like a library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

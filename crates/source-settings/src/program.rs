@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use seedlog_text::{is_listed, letters};
+
 use crate::files::{Ecosystem, base_name, directory};
 use crate::lexer::Class;
 use crate::syntax::{Function, Position, Source, Span};
-use crate::text::{is_listed, letters};
 
 /// A name with more occurrences than this in one scope is not followed.
 pub const MAX_OCCURRENCES: usize = 2000;

@@ -14,6 +14,8 @@ mod untraced;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog_text::contains_any;
+
 use crate::data::Data;
 use crate::dependencies::Builds;
 use crate::evaluate::Context;
@@ -24,7 +26,6 @@ use crate::model::{Client, Doubt, Findings, Input, Relation};
 use crate::program::Program;
 use crate::sites::{Imports, Site};
 use crate::syntax::Source;
-use crate::text::contains_any;
 
 /// The files of one ecosystem.
 #[derive(Default)]

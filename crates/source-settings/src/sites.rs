@@ -1,12 +1,14 @@
 //! Finds the imports of client libraries, and the calls that create clients.
 
+use seedlog_text::{contains_any, is_listed};
+
 use crate::files::Ecosystem;
 use crate::key::Role;
 use crate::lexer::Class;
 use crate::library::{Constructor, Library, Takes};
 use crate::program::{Program, is_declaration};
 use crate::syntax::{Source, Span};
-use crate::text::{contains_any, is_listed, last_name};
+use crate::text::last_name;
 
 pub struct Import<'a> {
     pub path: String,

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use seedlog_text::is_listed;
+
 use crate::files::{Ecosystem, base_name};
 use crate::lexer::Class;
 use crate::program::Program;
 use crate::syntax::{Source, Span};
-use crate::text::is_listed;
 
 /// The words that precede the name of a type that can have subclasses.
 const DECLARATIONS: [&str; 4] = ["class", "interface", "trait", "module"];

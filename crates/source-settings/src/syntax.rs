@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
+use seedlog_text::is_listed;
+
 use crate::files::Ecosystem;
 use crate::lexer::{self, Class, Token};
 use crate::model::{Input, Place};
-use crate::text::is_listed;
 
 pub struct Source<'a> {
     /// Its position among the sources, which are sorted by module.

@@ -1,8 +1,10 @@
 //! Reads the version of a client from build and lock files.
 
+use seedlog_text::{contains_any, is_listed, letters};
+
 use crate::build_text::{lines, words};
 use crate::model::{DeclaredVersion, Input, Place, Version};
-use crate::text::{contains_any, is_listed, last_name, letters};
+use crate::text::last_name;
 
 /// The last version of each library before its defaults changed.
 pub const LAST_OLD: Version = Version { major: 2, minor: 8 };

@@ -36,8 +36,6 @@ pub enum SettingError {
     NotNumeric { name: String },
     #[error("{}: {source}", .path.display())]
     Unreadable { path: PathBuf, source: io::Error },
-    #[error("{}: the file is UTF-16; save it as UTF-8", .path.display())]
-    Utf16 { path: PathBuf },
     #[error("{}:{line}: {reason}", .path.display())]
     Syntax { path: PathBuf, line: usize, reason: String },
     #[error("{path} does not set {key}")]

@@ -13,7 +13,6 @@ use crate::command::cli::MergeArgs;
 use crate::command::output::{Case, CommandReport, FileError, Output, Suite};
 use crate::command::print;
 use crate::run::Verdict;
-use crate::scenario::text::decoded;
 
 /// The runs by their index in the sweep, each with its JSON line if `--json` is set.
 type Runs = BTreeMap<u64, (Outcome, Option<String>)>;
@@ -111,12 +110,12 @@ impl Line {
 fn json_lines(file: &Path) -> Result<Vec<Line>, MergeError> {
     let unreadable = |source| MergeError::Unreadable { path: file.into(), source };
     let bytes = std::fs::read(file).map_err(unreadable)?;
-    let text = decoded(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
-    let text = text.trim_start_matches('\u{feff}');
+    let text = seedlog_text::decode_lossy(&bytes);
     // A program such as jq may have spread one object over several lines.
     let whole = text.parse::<Value>().ok().map(|object| object.to_string());
-    let numbered = whole.as_deref().unwrap_or(text).lines().zip(1_u64..);
-    // A scheduler's log also contains the job's other output, in any encoding.
+    let numbered = whole.as_deref().unwrap_or(&text).lines().zip(1_u64..);
+    // A scheduler's log also contains the job's other output, in any encoding. Each of
+    // several concatenated files may start with a byte order mark.
     let trimmed = numbered.map(|(line, number)| (line.trim_start_matches('\u{feff}'), number));
     let objects = trimmed.filter(|(line, _)| line.starts_with('{'));
     let lines = objects.map(|(line, number)| Line {

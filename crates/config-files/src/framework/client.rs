@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog_text::{is_listed, letters};
+
 use super::layers::{Property, dotted, list};
 use crate::client_names::owner;
 use crate::delivery::{is_kafka_delivery, may_affect_delivery};
@@ -12,7 +14,6 @@ use crate::mapping::{self, KeyKind, Rule};
 use crate::model::{Error, Scope};
 use crate::secret::is_key;
 use crate::source::{Application, Source};
-use crate::text::{is_listed, letters};
 
 /// A property, and the rest of its key after a prefix.
 #[derive(Clone, Copy)]

@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog_text::{is_listed, letters};
+
 use super::client::{self, Attribute, Target};
 use super::layers::{self, Candidate, Property, VARIABLES};
 use crate::client_names::{from_any_spelling, owner};
@@ -14,7 +16,7 @@ use crate::mapping::KeyKind::{Only, Topics};
 use crate::mapping::{Rule, rule};
 use crate::model::{Error, Format, Scope, Value};
 use crate::source::Application;
-use crate::text::{is_listed, letters, starts_with_any};
+use crate::text::starts_with_any;
 
 /// The settings that have no property, so that binding a section ignores them.
 const NO_PROPERTY: &str = "request.required.acks retries buffer.memory delivery.timeout.ms \

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog_text::{contains_any, letters};
+
 use crate::delivery::{is_kafka_delivery, may_affect_delivery};
 use crate::found::Found;
 use crate::location::{Location, Pair};
@@ -9,7 +11,7 @@ use crate::model::{Format, Origin, Value};
 use crate::placeholder::Resolver;
 use crate::secret::is_key;
 use crate::source::{Application, Source};
-use crate::text::{base_name, contains_any, letters};
+use crate::text::base_name;
 
 /// The rank of variables, which is above that of every file.
 pub const VARIABLES: usize = usize::MAX;

@@ -148,7 +148,7 @@ fn is_of_other_extension(key: &str) -> bool {
     (profile.is_empty() || profile.starts_with('%') && profile.matches('.').count() == 1)
         && !rest.contains("kafka")
         && !rest.contains("config.enabled")
-        && crate::text::is_listed(OTHER_EXTENSIONS, extension)
+        && seedlog_text::is_listed(OTHER_EXTENSIONS, extension)
 }
 
 /// Returns the files without the keys that cannot matter, which are most of the work of a merge.

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use seedlog_text::{contains_any, is_listed};
+
 use super::container::{Container, suffix};
 use super::pool::{self, Pool};
 use super::reader::{Reader, TopicFields, property_addition};
@@ -10,7 +12,7 @@ use crate::delivery::may_affect_delivery;
 use crate::found::Found;
 use crate::location::{Addition, Pair, Spelling};
 use crate::model::{Edit, Error, Format, Options, Scope};
-use crate::text::{contains_any, is_listed, starts_with_any};
+use crate::text::starts_with_any;
 
 const MAX_BROKERS: usize = 256;
 /// The variables that configure an image, the JVM, or the internal topics of Confluent's add-ons.

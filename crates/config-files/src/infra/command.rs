@@ -1,10 +1,12 @@
 //! Reads the Kafka commands in the shell script of a container.
 
+use seedlog_text::contains_any;
+
 use super::files::base_name;
 use super::reader::{Reader, TopicFields};
 use crate::location::{Addition, KeyPath, Location, Pair, Syntax};
 use crate::model::{Error, Scope};
-use crate::text::{contains_any, starts_with_any};
+use crate::text::starts_with_any;
 
 /// Splits a script into words, without their quotes.
 pub fn words(script: &str) -> impl Iterator<Item = &str> {

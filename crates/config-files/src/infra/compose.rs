@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use seedlog_text::{contains_any, is_listed};
+
 use super::container::Container;
 use super::dotenv::Interpolator;
 use super::files::{Files, base_name, directory, sibling_path};
@@ -10,7 +12,6 @@ use crate::found::Found;
 use crate::location::{Addition, KeyPath, Location, Pair, Syntax};
 use crate::manifest::Manifest;
 use crate::model::{Error, Format, Scope};
-use crate::text::{contains_any, is_listed};
 use crate::yaml::{self, Node};
 
 const MAX_DEPTH: usize = 16;

@@ -1,5 +1,7 @@
 //! A container of any platform, and whether it is a broker, a tool or an application.
 
+use seedlog_text::{contains_any, is_listed};
+
 use super::command;
 use super::files::base_name;
 use super::reader::{Properties, printable};
@@ -9,7 +11,7 @@ use crate::found::Found;
 use crate::location::{Addition, Pair};
 use crate::manifest::VariableSet;
 use crate::model::{Format, Origin};
-use crate::text::{contains_any, is_listed, starts_with_any};
+use crate::text::starts_with_any;
 
 const BROKER_IMAGES: &str = "kafka kafka-native cp-kafka cp-server cp-enterprise-kafka \
     confluent-local";

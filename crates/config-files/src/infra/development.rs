@@ -1,7 +1,8 @@
 //! Tells from a Compose project whether its brokers are for development.
 
+use seedlog_text::{contains_any, is_listed};
+
 use super::container::{Container, suffix};
-use crate::text::{contains_any, is_listed};
 
 const LOCAL_HOSTS: &str =
     "localhost 127.0.0.1 [::1] host.docker.internal kubernetes.docker.internal";

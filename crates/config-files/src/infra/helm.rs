@@ -3,6 +3,8 @@
 //! The defaults and the precedence are those of `values.yaml` and `templates/` in bitnami/charts,
 //! `bitnami/kafka` 23.0.5, 31.3.1 and 32.4.4. Version 24 introduced `controller` and `broker`.
 
+use seedlog_text::{contains_any, is_listed};
+
 use super::command;
 use super::files::{Files, base_name, directory};
 use super::kubernetes::{env_addition, env_item, file};
@@ -15,7 +17,6 @@ use crate::found::Found;
 use crate::location::{Addition, Location, Pair, Spelling};
 use crate::manifest::Manifest;
 use crate::model::{Error, Format, Note, Options, Origin, Scope};
-use crate::text::{contains_any, is_listed};
 use crate::yaml::{self, Node};
 
 const CHART: &str = "the Bitnami chart";

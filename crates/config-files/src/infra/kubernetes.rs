@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog_text::{contains_any, is_listed};
+
 use super::container::{Container, Mount};
 use super::files::Files;
 use super::reader::{Properties, addition, children, field, location_of, printable};
@@ -10,7 +12,6 @@ use crate::location::{Addition, KeyPath, Location, Pair};
 use crate::manifest::{Embedded, Manifest};
 use crate::model::{ConfigMaps, Error, Origin, Scope};
 use crate::secret::is_secret_name;
-use crate::text::{contains_any, is_listed};
 use crate::yaml::Node;
 
 const POD_PATHS: [&[&str]; 3] = [

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use seedlog_text::is_listed;
+
 use crate::delivery::may_affect_delivery;
 use crate::found::Found;
 use crate::location::Location;
 use crate::model::{Brokers, Edit, Origin, Scope, Value};
-use crate::text::{is_listed, starts_with_any};
+use crate::text::starts_with_any;
 
 /// The topic defaults that a KRaft controller takes from its own configuration.
 const CONTROLLER_SETTINGS: &str =

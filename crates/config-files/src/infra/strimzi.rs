@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use seedlog_text::{contains_any, is_listed};
+
 use super::files::{Files, directory};
 use super::kubernetes::{self, file, kind, name};
 use super::pool::{self, Pool};
 use super::reader::{Reader, TopicFields, addition, children, field, location_of};
 use crate::found::Found;
 use crate::model::{Edit, Error, Format, Scope};
-use crate::text::{contains_any, is_listed};
 use crate::yaml::Node;
 
 const CLIENTS: &str = "KafkaConnect KafkaConnector KafkaMirrorMaker KafkaMirrorMaker2 KafkaBridge";

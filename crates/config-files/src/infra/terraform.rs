@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hcl_edit::Span;
 use hcl_edit::structure::{Block, Body};
+use seedlog_text::contains_any;
 
 use super::files::{Files, base_name, directory};
 use super::hcl::{Context, Data, Field, HclFile, Module};
@@ -12,7 +13,6 @@ use crate::found::Found;
 use crate::location::{Addition, KeyPath, Location, Pair};
 use crate::manifest::ManifestKind;
 use crate::model::{Brokers, Error, Format, Origin, Scope};
-use crate::text::contains_any;
 
 const MSK: &str = "Amazon MSK";
 const CONFLUENT: &str = "Confluent Cloud";

@@ -1,9 +1,10 @@
 //! Maps `spring.kafka` to Kafka's names and units. Source: Spring Boot 3.5.0, `KafkaProperties`.
 
+use seedlog_text::letters;
+
 use super::environment::{Property, View};
 use crate::found::Found;
 use crate::model::{Scope, Value};
-use crate::text::letters;
 use crate::units;
 
 /// How Spring converts a value before it passes it to Kafka.

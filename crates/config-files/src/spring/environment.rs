@@ -113,7 +113,7 @@ fn report_custom_keys(pairs: &[&Pair], resolver: &mut Resolver<'_>, found: &mut 
     for pair in Vec::from_iter(custom) {
         // The default of the brokers is judged with them, and three replicas are assumed anyway.
         let sound = ["", "-1", "3"].map(|text| Value::Text(text.into()));
-        let is_sound = crate::text::letters(&pair.key).ends_with("replicationfactor")
+        let is_sound = seedlog_text::letters(&pair.key).ends_with("replicationfactor")
             && sound.contains(&resolver.resolve(pair, found).0);
         if !is_sound {
             found.unread_pair(pair, "is not read: only the application's code says how it is used");

@@ -1,8 +1,9 @@
 //! The spellings of Spring's keys, and which keys concern Kafka.
 
+use seedlog_text::letters;
+
 use crate::delivery::{is_kafka_delivery, may_affect_delivery};
 use crate::mapping::strip;
-use crate::text::letters;
 
 /// Returns the parts of a key between dots and brackets.
 pub fn words(key: &str) -> impl Iterator<Item = &str> {

@@ -1,11 +1,12 @@
 //! Reports Spring's keys that no client has read.
 
+use seedlog_text::letters;
+
 use super::environment::{Environment, Property};
 use super::key::{is_under, recognizes, words};
 use crate::delivery::may_affect_delivery;
 use crate::found::Found;
 use crate::secret::quotable;
-use crate::text::letters;
 
 /// The ends of keys whose effect is not simulated, each with its harmless values.
 const UNSIMULATED: [(&str, &[&str]); 12] = [

@@ -10,14 +10,17 @@ fn encodings_and_line_endings_give_the_same_schema() {
         let mut registry = Registry::default();
         registry.register("s", &load(file, text).unwrap()).unwrap();
         for text in [format!("\u{feff}{text}"), text.replace('\n', "\r\n")] {
-            let utf16_le = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-            let big = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
+            let marked = format!("\u{feff}{}", text.trim_start_matches('\u{feff}'));
+            let utf16_le = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+            let big = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
             for bytes in [utf16_le, big, text.into_bytes()] {
                 assert_eq!(registry.register("s", &load("a", bytes).unwrap()), Ok(1));
             }
         }
         let latin1 = Vec::from_iter(text.chars().flat_map(u8::try_from));
         assert_error(load(file, latin1), "line 1 is not UTF-8");
+        let unmarked = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+        assert_error(load(file, unmarked), "UTF-16 with a byte order mark");
     }
 }
 

@@ -1,5 +1,7 @@
 //! Applies the statements that change a configuration after it is created.
 
+use seedlog_text::{contains_any, is_listed};
+
 use super::Evaluator;
 use crate::bindings::{Call, parameter_name, parameters};
 use crate::configuration::Configuration;
@@ -7,7 +9,6 @@ use crate::files::Ecosystem;
 use crate::lexer::Class;
 use crate::program::{MAX_OCCURRENCES, SELF, is_declaration};
 use crate::syntax::{Chain, Link, Span};
-use crate::text::{contains_any, is_listed};
 
 const SETTERS: &str = "put set Set SetKey setProperty Add insert store withProperty \
     producerProperty consumerProperty";

@@ -1,5 +1,7 @@
 //! Follows an expression to the maps, structs and builders that it is made of.
 
+use seedlog_text::{contains_any, is_listed};
+
 use super::Evaluator;
 use crate::bindings::{Binding, Bound, Call};
 use crate::configuration::Configuration;
@@ -7,7 +9,7 @@ use crate::files::Ecosystem;
 use crate::key::Key;
 use crate::lexer::Class;
 use crate::syntax::{Binary, Chain, Link, Span};
-use crate::text::{contains_any, is_listed, is_upper_case};
+use crate::text::is_upper_case;
 
 /// The types and functions whose result has the settings of their arguments.
 const COLLECTIONS: &str = "Properties HashMap LinkedHashMap TreeMap ConcurrentHashMap Map \

@@ -1,5 +1,7 @@
 //! Follows the value of one setting to literals, in code or in configuration files.
 
+use seedlog_text::{contains_any, is_listed, letters};
+
 use super::Evaluator;
 use crate::bindings::{Binding, Bound, Call};
 use crate::configuration::Choices;
@@ -9,7 +11,7 @@ use crate::lexer::Class;
 use crate::library::Spelling;
 use crate::model::{Doubt, Place, Setting, Value};
 use crate::syntax::{Binary, Chain, Function, Link, Span};
-use crate::text::{contains_any, is_listed, is_upper_case, last_name, letters};
+use crate::text::{is_upper_case, last_name};
 
 /// The functions that only change the type of their first argument.
 const CONVERSIONS: &str = "int int16 int32 int64 float str String Number Integer parseInt \

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog_text::{contains_any, is_listed};
+
 use crate::configuration::{Choices, Configuration};
 use crate::evaluate::{Context, Evaluator};
 use crate::files::{Ecosystem, directory};
@@ -11,7 +13,6 @@ use crate::model::{Client, DeclaredVersion, Doubt, Relation, Setting, Value, Ver
 use crate::program::{MAX_OCCURRENCES, Program, prefer};
 use crate::sites::Site;
 use crate::syntax::Span;
-use crate::text::{contains_any, is_listed};
 use crate::versions::LAST_OLD;
 
 /// Returns a client once for each set of options with which its methods are called.

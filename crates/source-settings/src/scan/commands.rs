@@ -1,10 +1,11 @@
 //! Finds the commands that may create a topic which loses records, or change one so that it does.
 
+use seedlog_text::{contains_any, is_listed};
+
 use super::durability::{REPLICAS, SETTINGS};
 use crate::lexer::Class;
 use crate::model::{Input, Place, TopicRisk};
 use crate::syntax::Source;
-use crate::text::{contains_any, is_listed};
 
 const REPLICATION_FACTOR: &str = "--replication-factor";
 

@@ -1,5 +1,7 @@
 //! Finds the calls that may create a topic which loses records.
 
+use seedlog_text::{is_listed, letters};
+
 use super::durability::{REPLICAS, SETTINGS};
 use crate::bindings::{Bound, Resolver};
 use crate::evaluate::Context;
@@ -7,7 +9,6 @@ use crate::files::Ecosystem;
 use crate::lexer::Class;
 use crate::model::TopicRisk;
 use crate::syntax::{Source, Span};
-use crate::text::{is_listed, letters};
 
 /// A module is searched only if it has one of these.
 const CREATORS: &str = "TopicBuilder NewTopic createTopic createTopics CreateTopic CreateTopics \

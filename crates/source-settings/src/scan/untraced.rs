@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use seedlog_text::is_listed;
+
 use crate::evaluate::Context;
 use crate::files::Ecosystem;
 use crate::key::Role;
@@ -10,7 +12,7 @@ use crate::libraries::LIBRARIES;
 use crate::library::{Library, Spelling};
 use crate::model::{Client, Doubt, Relation, Setting, Value};
 use crate::syntax::{Source, Span};
-use crate::text::{is_listed, last_name};
+use crate::text::last_name;
 
 /// Returns the value that this occurrence of an option's name is given.
 fn given_value<'a>(name: Span<'a>, option: &str) -> Option<Span<'a>> {

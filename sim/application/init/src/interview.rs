@@ -89,8 +89,8 @@ impl Interview<'_> {
             return Ok(typed);
         };
         let mut text = String::new();
-        for line in fs::read_to_string(path)?.lines() {
-            text.push_str(line.trim_start_matches('\u{feff}').trim());
+        for line in seedlog_text::decode(&fs::read(path)?).map_err(io::Error::other)?.lines() {
+            text.push_str(line.trim());
             if !text.is_empty() && !record::is_unfinished(&text) {
                 break;
             }

@@ -2,8 +2,10 @@
 
 use std::path::{Component, Path, PathBuf};
 
+use seedlog_text::{contains_any, is_listed};
+
 use crate::libraries::Libraries;
-use crate::text::{contains_any, is_listed, regex};
+use crate::text::regex;
 
 pub const CODE: &str = "java kt scala cs go py js mjs cjs ts rs rb php";
 pub const BUILD_FILES: &str = "pom.xml build.gradle build.gradle.kts go.mod package.json \
@@ -43,7 +45,7 @@ fn without_comments(text: &str, mark: char) -> String {
 
 impl File {
     pub fn new(path: PathBuf, text: &str, distance: usize) -> File {
-        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+        let text = text.replace("\r\n", "\n");
         let test = regex!(r"(^|/)(_*tests?_*/|test_)|[._](test|spec)\.");
         let is_test = test.is_match(&path.to_string_lossy());
         let mut file = File { path, text, distance, is_test };

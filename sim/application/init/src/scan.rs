@@ -4,11 +4,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use ignore::WalkBuilder;
+use seedlog_text::{is_listed, letters};
 
 use crate::libraries::Libraries;
 use crate::repository::{BUILD_FILES, CODE, File, Repository, distance, normalize, relative};
 use crate::secrets::with_references;
-use crate::text::{distinct, is_listed, letters, regex, shared_words};
+use crate::text::{distinct, regex, shared_words};
 
 const MAX_ENTRIES: usize = 30_000;
 const MAX_FILE_BYTES: u64 = 500_000;
@@ -98,7 +99,9 @@ pub fn read(current: &Path, command: &[String], is_interrupted: fn() -> bool) ->
         let is_needed = path.extension().is_some_and(|extension| extension == "sql")
             || name_of(&path).contains("compose");
         if (total_bytes < limit || is_needed)
-            && let Ok(text) = std::fs::read_to_string(&path)
+            && let Ok(text) = std::fs::read(&path).map(|bytes| seedlog_text::decode_lossy(&bytes))
+            // Avro data has the same extension as some schemas.
+            && !text.contains('\0')
         {
             total_bytes += text.len();
             let mut file = File::new(relative(&path, current), &text, distance);

@@ -2,9 +2,10 @@
 
 use seedlog_dotenv::{Dialect, Expander, Lookup, entries, quoted};
 use seedlog_runner::SecretDetector;
+use seedlog_text::is_listed;
 
 use crate::repository::Repository;
-use crate::text::{ends_with_word, has_word, is_listed, regex};
+use crate::text::{ends_with_word, has_word, regex};
 
 /// The user and the password for the servers of a trial.
 pub const LOGIN: &str = "test";

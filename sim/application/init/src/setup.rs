@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use seedlog_runner::{ConnectionAttempt, ConnectionOutcome, Discovery, FirstRun, ServerKind};
+use seedlog_text::{contains_any, is_listed, letters};
 
 use crate::compose::{Project, Values};
 use crate::draft::{Draft, ENV, HOSTS, Table};
@@ -14,7 +15,7 @@ use crate::options::Options;
 use crate::repository::Repository;
 use crate::secrets::{REPLACED, is_secret};
 use crate::syntax::{Settings, unchanged};
-use crate::text::{capture, contains_any, distinct, has_word, is_listed, letters, regex};
+use crate::text::{capture, distinct, has_word, regex};
 
 const STORES: [&str; 4] = ["postgres", "mysql", "mongodb", "redis"];
 const SQL_STORES: [&str; 2] = ["postgres", "mysql"];

@@ -1,7 +1,7 @@
 //! Searches names and source code.
 
 use regex_lite::{Captures, Regex};
-pub use seedlog_judge::text::{contains_any, is_listed};
+use seedlog_text::is_listed;
 
 /// A regular expression that is compiled once. Its parts are concatenated.
 macro_rules! regex {
@@ -35,6 +35,7 @@ pub fn capture<'a>(regex: &Regex, text: &'a str) -> Option<&'a str> {
 }
 
 /// Returns the words of a name in lower case.
+/// A capital also starts one after a digit, as in `s3Url`.
 pub fn words(name: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut rest = name;
@@ -46,11 +47,6 @@ pub fn words(name: &str) -> Vec<String> {
         words.push(word[..word.len() - rest.len()].to_ascii_lowercase());
     }
     words
-}
-
-/// Returns the form of a name that is equal in camel case, snake case and kebab case.
-pub fn letters(name: &str) -> String {
-    name.chars().filter(char::is_ascii_alphanumeric).collect::<String>().to_lowercase()
 }
 
 pub fn has_word(name: &str, list: &str) -> bool {

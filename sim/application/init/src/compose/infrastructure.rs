@@ -1,7 +1,8 @@
 //! Recognizes the images of the servers that a test has itself.
 
+use seedlog_text::is_listed;
+
 use super::model::Service;
-use crate::text::is_listed;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {

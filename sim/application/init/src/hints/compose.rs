@@ -1,11 +1,12 @@
 //! Finds the application and its databases in Compose files.
 
 use seedlog_dotenv::{Dialect, Expander};
+use seedlog_text::{contains_any, is_listed, letters};
 use serde_json::Value;
 
 use crate::repository::{File, Repository};
 use crate::syntax::{self, Filter, Settings, items, text_of};
-use crate::text::{contains_any, is_listed, letters, shared_words};
+use crate::text::shared_words;
 
 struct Service<'a> {
     name: String,

@@ -2,10 +2,12 @@
 
 use std::path::Path;
 
+use seedlog_text::{contains_any, is_listed};
+
 use super::compose;
 use super::spring::Spring;
 use crate::repository::{File, Repository, normalize};
-use crate::text::{capture_all, contains_any, distinct, has_word, is_listed, regex, shared_words};
+use crate::text::{capture_all, distinct, has_word, regex, shared_words};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {

@@ -1,8 +1,10 @@
 //! Reads the configuration of a Spring Boot application, also that on its config server.
 
+use seedlog_text::{is_listed, letters};
+
 use crate::repository::{File, Repository};
 use crate::syntax::{self, Settings};
-use crate::text::{capture, capture_all, distinct, is_listed, letters, regex};
+use crate::text::{capture, capture_all, distinct, regex};
 
 const EXTENSIONS: &str = "yml yaml properties";
 

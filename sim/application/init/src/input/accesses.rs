@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use seedlog_text::{contains_any, is_listed};
+
 use super::shape::{MAX_DEPTH, Shape};
 use crate::repository::{File, Repository};
-use crate::text::{
-    after, capture, capture_all, contains_any, group, has_word, is_listed, regex, shared_words,
-};
+use crate::text::{after, capture, capture_all, group, has_word, regex, shared_words};
 
 const RECORD_NAMES: &str = "event evt data payload body value record parsed message msg json";
 const OTHER_NAMES: &str = "os environ env config conf cfg settings app router headers args kwargs \
@@ -140,11 +140,11 @@ pub fn compared_values<'a>(
         r#"(?:[=!]==? *|equals\w*\(|case +| in [(\[{])(["'][\w.:-]+["']"#,
         r#"|[\w.]+)|("[\w.:-]+")\.equals"#
     );
-    let field = crate::text::letters(field);
+    let field = seedlog_text::letters(field);
     let mut values = Vec::new();
     let mut is_in_switch = false;
     for line in files.iter().flat_map(|file| file.text.lines()).map(str::trim) {
-        let has_field = crate::text::letters(line).contains(&field);
+        let has_field = seedlog_text::letters(line).contains(&field);
         if line.contains("switch") || line.starts_with("match ") {
             is_in_switch = has_field;
         }

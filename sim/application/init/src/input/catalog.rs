@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use seedlog_runner::StubCall;
 use seedlog_schemas::{IdKind, Schema};
+use seedlog_text::{contains_any, letters};
 
 use super::accesses;
 use super::candidate::Candidate;
@@ -15,7 +16,7 @@ use super::shape::{Placement, Shape, Variant, is_selector};
 use super::types::{self, Declaration, Types};
 use crate::hints::spring::Spring;
 use crate::repository::{File, Repository};
-use crate::text::{capture_all, contains_any, distinct, has_word, letters, regex, shared_words};
+use crate::text::{capture_all, distinct, has_word, regex, shared_words};
 
 const MAX_CANDIDATES: usize = 6;
 const MAX_FILES: usize = 8;

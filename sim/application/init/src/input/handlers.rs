@@ -1,10 +1,10 @@
 //! Finds the code that receives records and HTTP requests.
 
+use seedlog_text::contains_any;
+
 use crate::hints::spring::Spring;
 use crate::repository::{File, Repository};
-use crate::text::{
-    after, capture, capture_all, contains_any, distinct, group, has_word, head, regex, tail,
-};
+use crate::text::{after, capture, capture_all, distinct, group, has_word, head, regex, tail};
 
 /// A piece of code that probably names the type of an input.
 #[derive(Clone)]

@@ -1,9 +1,11 @@
 //! Corrects an input by the error messages of common libraries.
 
+use seedlog_text::{contains_any, letters};
+
 use super::candidate::Candidate;
 use super::shape::Shape;
 use super::types::choice;
-use crate::text::{capture, capture_all, contains_any, distinct, letters, regex, words};
+use crate::text::{capture, capture_all, distinct, regex, words};
 
 /// Replaces the shape of each field with a name.
 fn set(shape: &mut Shape, name: &str, new: &Shape) {

@@ -2,10 +2,11 @@
 
 use seedlog_runner::SecretDetector;
 use seedlog_schemas::IdKind;
+use seedlog_text::{is_listed, letters};
 use serde_json::Value;
 
 use crate::secrets::is_credential;
-use crate::text::{ends_with_word, has_word, is_listed, letters, regex, shared_words};
+use crate::text::{ends_with_word, has_word, regex, shared_words};
 
 pub const MAX_DEPTH: usize = 5;
 const FREE_TEXT: &str = "name username firstname lastname title description message msg text \

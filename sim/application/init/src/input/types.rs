@@ -3,11 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use seedlog_text::{contains_any, is_listed};
+
 use super::shape::{Field, MAX_DEPTH, Shape};
 use crate::repository::{CODE, File, Repository};
 use crate::text::{
-    after, capture, capture_all, contains_any, group, has_word, head, is_listed, regex,
-    split_outside, tail, until_closed, words,
+    after, capture, capture_all, group, has_word, head, regex, split_outside, tail, until_closed,
+    words,
 };
 
 pub struct Declaration<'a> {

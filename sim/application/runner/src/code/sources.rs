@@ -89,10 +89,10 @@ impl Sources {
             return None;
         }
         let bytes = fs::read(path).ok()?;
-        let text = String::from_utf8_lossy(&bytes).replace("\r\n", "\n").replace('\r', "\n");
+        let text = seedlog_text::decode_lossy(&bytes).replace("\r\n", "\n").replace('\r', "\n");
         let first_line = place.line.saturating_sub(CONTEXT_LINES).max(1);
         // A string may start long before the excerpt.
-        let lines = text.trim_start_matches('\u{feff}').lines();
+        let lines = text.lines();
         let lines = (1..=place.line.saturating_add(CONTEXT_LINES)).zip(lines);
         let lines = lines
             .flat_map(|(_, line)| [&line[..line.floor_char_boundary(MAX_EXAMINED_BYTES)], "\n"]);

@@ -4,7 +4,6 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-use seedlog_cluster::scenario::text::decoded;
 use seedlog_stores::{InitialData, Product, Settings, Store, StoreError, StoreErrorKind};
 
 use crate::shell::with_variables;
@@ -67,11 +66,9 @@ fn initial_data(choice: StoreChoice<'_>, directory: &Path) -> Result<InitialData
         return Err(invalid(format!("{name}: is an archive"))
             .with_hint("convert it with `pg_restore -O -x -f OUT.sql`"));
     }
-    let text = decoded(&bytes)
-        .and_then(|text| if text.contains('\0') { Err(1) } else { Ok(text) })
-        .map_err(|line| {
-            invalid(format!("{name}:{line}: is not UTF-8 text"))
-                .with_hint("save it as plain text in UTF-8, with binary values in hexadecimal")
-        })?;
+    let text = seedlog_text::decode(&bytes).map_err(|seedlog_text::DecodeError { line }| {
+        invalid(format!("{name}:{line}: is not UTF-8 text"))
+            .with_hint("save it as plain text in UTF-8, with binary values in hexadecimal")
+    })?;
     Ok(InitialData::File { path, text })
 }

@@ -4,8 +4,6 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read as _};
 use std::path::Path;
 
-use seedlog_cluster::scenario::text::decoded;
-
 use super::error::InputError;
 use super::{MAX_COUNT, MAX_SIZE};
 use crate::process::{ParsedOutput, Workspace};
@@ -83,7 +81,7 @@ fn read_file(path: &Path, name: &str, count: Option<usize>) -> Result<Vec<Line>,
     }
     let mut bytes = Vec::new();
     file.take(u64::try_from(MAX_UTF_16).unwrap_or(0)).read_to_end(&mut bytes).map_err(failed)?;
-    match decoded(&bytes) {
+    match seedlog_text::decode(&bytes) {
         Ok(text) if bytes.len() < MAX_UTF_16 => read_lines(text.as_bytes(), name, count),
         _ => Err(InputError::Utf16 { name: name.into() }),
     }

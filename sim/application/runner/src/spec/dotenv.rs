@@ -4,7 +4,6 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use seedlog_cluster::scenario::text::decoded;
 use seedlog_dotenv::{Dialect, Entry, Expander, entries};
 
 use super::SpecError;
@@ -19,7 +18,7 @@ fn read(path: &Path) -> io::Result<Vec<Entry>> {
     if file.limit() == 0 {
         return Err(io::Error::other("it has 1 MiB or more"));
     }
-    let text = decoded(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into());
+    let text = seedlog_text::decode_lossy(&bytes);
     Ok(entries(&text))
 }
 

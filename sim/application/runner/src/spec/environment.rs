@@ -6,7 +6,6 @@ use std::io::Read as _;
 use std::path::{Component, Path, PathBuf};
 
 use seedlog::config::{is_misspelled, suggestion};
-use seedlog_cluster::scenario::text::decoded;
 
 use super::error::SpecError;
 use super::{SearchOptions, Spec, stores};
@@ -121,9 +120,9 @@ pub fn read_templates(
         if size.try_into().is_ok_and(|size: u64| size > MAX_TEMPLATE) {
             return Err(SpecError::LargeTemplate { file: file.into() });
         }
-        let text = decoded(&bytes)
-            .and_then(|text| if text.contains('\0') { Err(1) } else { Ok(text) })
-            .map_err(|line| SpecError::TemplateEncoding { file: file.into(), line })?;
+        let text = seedlog_text::decode(&bytes).map_err(|seedlog_text::DecodeError { line }| {
+            SpecError::TemplateEncoding { file: file.into(), line }
+        })?;
         for (number, line) in (1..).zip(text.lines()) {
             check_placeholders(spec, options, line, &Variables::new())
                 .map_err(|error| error.at(format!("{file}:{number}")))?;

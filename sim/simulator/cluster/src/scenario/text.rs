@@ -71,8 +71,8 @@ impl std::error::Error for Error {}
 /// If the file cannot be read or decoded. A decoding error includes the line.
 pub fn read_file(path: &Path, fix: &str) -> Result<String, Error> {
     let bytes = read_bytes(path, usize::MAX, fix)?;
-    decoded(&bytes).map_err(|line| {
-        let location = format!("{}:{line}", path.display());
+    seedlog_text::decode(&bytes).map_err(|error| {
+        let location = format!("{}:{}", path.display(), error.line);
         Error::new(location, "", "is not valid UTF-8", "save it as UTF-8")
     })
 }
@@ -98,26 +98,6 @@ fn standard_input() -> std::io::Result<Vec<u8>> {
         let _ = READ.set(bytes);
     }
     Ok(READ.get().cloned().unwrap_or_default())
-}
-
-/// Decodes UTF-8, or UTF-16 with a byte order mark. The error is the number of the invalid line.
-pub fn decoded(bytes: &[u8]) -> Result<String, usize> {
-    let wide = |order: fn([u8; 2]) -> u16| {
-        let units = bytes[2..].chunks(2).map(|pair| order([pair[0], *pair.get(1).unwrap_or(&0)]));
-        let text: Result<String, _> = char::decode_utf16(units).collect();
-        text.map_err(|_| 1)
-    };
-    match bytes {
-        [0xff, 0xfe, ..] => wide(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => wide(u16::from_be_bytes),
-        _ => {
-            let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
-            std::str::from_utf8(bytes).map(str::to_owned).map_err(|invalid| {
-                let valid = &bytes[..invalid.valid_up_to()];
-                1 + valid.iter().filter(|byte| **byte == b'\n').count()
-            })
-        }
-    }
 }
 
 /// A value and its location.
@@ -421,21 +401,6 @@ mod tests {
         let text = "[[a]]\nb = 1\n[[a]]\nb = 2\n";
         let root = |set: &str| Text::parse("f", text, &[set.into()]).unwrap().root;
         assert_eq!(root("a[1].b=7"), root("a.1.b=7"));
-    }
-
-    #[test]
-    fn all_supported_encodings_decode_to_the_same_text() {
-        let text = "# Größe.\r\nseed = 1\n";
-        let wide = |bom: u16, order: fn(u16) -> [u8; 2]| -> Vec<u8> {
-            std::iter::once(bom).chain(text.encode_utf16()).flat_map(order).collect()
-        };
-        let marked = [b"\xef\xbb\xbf", text.as_bytes()].concat();
-        let little = wide(0xfeff, u16::to_le_bytes);
-        let big = wide(0xfeff, u16::to_be_bytes);
-        for bytes in [text.as_bytes(), &marked, &little, &big] {
-            assert_eq!(decoded(bytes).as_deref(), Ok(text));
-        }
-        assert_eq!(decoded(b"a\n\xff"), Err(2));
     }
 
     #[test]

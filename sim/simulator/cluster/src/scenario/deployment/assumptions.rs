@@ -19,7 +19,7 @@ pub use self::question::Question;
 use self::settings::{SETTINGS, Setting};
 use super::Place;
 use super::survey::normalized;
-use crate::scenario::text::{decoded, read_bytes};
+use crate::scenario::text::read_bytes;
 
 const MARKER: &str = "seedlog: assume";
 const NO_EFFECT: &str = "no-effect";
@@ -207,7 +207,7 @@ impl Assumptions {
 fn read_lines(path: &Path) -> Vec<String> {
     let bytes = path.is_file().then(|| read_bytes(path, MAX_BYTES, "").ok()).flatten();
     let bytes = bytes.unwrap_or_default();
-    let text = decoded(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into());
+    let text = seedlog_text::decode_lossy(&bytes);
     let text = if text.contains('\n') { text } else { text.replace('\r', "\n") };
     text.lines().map(String::from).collect()
 }

@@ -62,8 +62,8 @@ fn read_input(path: &Path, scan: &ScanOptions) -> Result<Input, Error> {
         let fix = "if it configures no Kafka client, leave it out with --exclude";
         return Err(Error::new(path.display(), "", &problem, fix));
     }
-    // Without its zeros, ASCII in UTF-16 is readable too.
-    let text = String::from_utf8_lossy(&bytes).replace('\0', "");
+    // Code must not hide a setting because it is UTF-16 without a byte order mark.
+    let text = seedlog_text::decode_lossy(&bytes).replace('\0', "");
     let text = if text.contains('\n') { text } else { text.replace('\r', "\n") };
     Ok(Input { name: path.display().to_string(), text })
 }
