@@ -1,7 +1,7 @@
 //! Reads Kafka configuration files, and writes a changed setting in the syntax of its file.
 //!
 //! This crate handles syntax only. The caller decides which settings exist and what they do.
-//! Passwords are never returned: see [`Value::Secret`].
+//! Only [`raw`] returns passwords: see [`Value::Secret`].
 
 mod assemble;
 mod build_file;
@@ -25,6 +25,7 @@ mod origin;
 mod placeholder;
 mod profile;
 mod properties;
+pub mod raw;
 mod secret;
 mod source;
 mod spring;

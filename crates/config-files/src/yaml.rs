@@ -26,8 +26,11 @@ pub struct Node {
     pub location: Location,
     /// The text of a scalar that is not null.
     pub text: Option<String>,
+    /// The text as it is written, if YAML 1.1 reads it as another, such as `on` for `true`.
+    pub spelling: Option<String>,
     pub children: Vec<Node>,
     pub is_list: bool,
+    pub is_mapping: bool,
     /// The line on which the text of a scalar starts.
     pub text_line: u32,
     size: usize,
@@ -126,6 +129,7 @@ pub fn parse(text: &str, found: &mut Found) -> Result<Vec<Node>, Error> {
         match event {
             Event::MappingStart(anchor, _) | Event::SequenceStart(anchor, _) => {
                 node.is_list = matches!(event, Event::SequenceStart(..));
+                node.is_mapping = !node.is_list;
                 size += NODE_SIZE;
                 open.push(Open { node, anchor, key: None });
                 check_limits(size, open.len(), line)?;
@@ -143,11 +147,13 @@ pub fn parse(text: &str, found: &mut Found) -> Result<Vec<Node>, Error> {
                 let is_block = matches!(style, ScalarStyle::Literal | ScalarStyle::Folded);
                 node.text_line = line.saturating_add(is_block.into());
                 let is_value = open.last().is_some_and(|parent| parent.key.is_some());
-                let typed = (is_value && style == ScalarStyle::Plain).then(|| yaml_1_1(&text));
+                let is_typed = is_value && style == ScalarStyle::Plain;
+                let typed = is_typed.then(|| yaml_1_1(&text)).flatten();
+                node.spelling = typed.is_some().then(|| text.to_string());
                 node.location.is_folded = style == ScalarStyle::Plain
                     && span.end.line() > span.start.line()
                     && text.replace(", ", "").contains(' ');
-                node.text = (!is_null).then(|| typed.flatten().unwrap_or_else(|| text.into()));
+                node.text = (!is_null).then(|| typed.unwrap_or_else(|| text.into()));
                 node.location.prefix = key_as_written(&source, span).unwrap_or_default();
                 if is_json {
                     json::describe(

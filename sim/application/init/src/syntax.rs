@@ -1,92 +1,32 @@
-//! Reads YAML, properties and `.env` files.
+//! Converts YAML and `.env` files to the values that the hints search.
 
 use std::collections::BTreeMap;
 
-use saphyr_parser::{Event, Parser};
+use seedlog_config_files::raw::{self, Node};
 use seedlog_dotenv::{Dialect, Expander, entries};
-use serde_json::{Map, Value};
+use serde_json::Value;
 
-use crate::text::{capture, group, regex};
+use crate::text::{group, regex};
 
 pub type Settings = BTreeMap<String, String>;
 
 /// Returns the documents of a YAML or JSON file, or none if it is invalid.
 pub fn documents(text: &str) -> Vec<Value> {
-    serde_json::from_str(text).map_or_else(|_| yaml(text), |document| vec![document])
+    let yaml = |_| raw::yaml(text).unwrap_or_default().iter().map(to_value).collect();
+    serde_json::from_str(text).map_or_else(yaml, |document| vec![document])
 }
 
-fn scalar(text: &str) -> Value {
+fn to_value(node: &Node) -> Value {
+    let children = node.children.iter();
+    if node.is_list {
+        return children.map(to_value).collect();
+    } else if node.is_mapping {
+        return children.map(|child| (child.key.clone(), to_value(child))).collect();
+    }
+    // Compose and AsyncAPI use YAML 1.2, in which `on` is text.
+    let Some(text) = node.spelling.as_deref().or(node.text.as_deref()) else { return Value::Null };
     let typed = serde_json::from_str::<Value>(text).ok();
     typed.filter(|value| value.is_number() || value.is_boolean()).unwrap_or_else(|| text.into())
-}
-
-fn yaml(text: &str) -> Vec<Value> {
-    const MAX_DEPTH: usize = 64;
-    const MAX_ANCHOR_BYTES: usize = 8_192;
-    let text = regex!(r": (@[\w.-]+@)").replace_all(text, ": '$1'");
-    // Compose accepts a closing bracket that is not indented, unlike the standard.
-    let indented = format!("{}$1", " ".repeat(MAX_DEPTH));
-    let text = regex!(r"(?m)^ *([\]}]) *$").replace_all(&text, indented);
-    let mut open = vec![Vec::new()];
-    let mut open_anchors = Vec::new();
-    let mut anchors: BTreeMap<usize, Value> = BTreeMap::new();
-    for event in Parser::new_from_str(&text) {
-        let value = match event.map(|spanned| spanned.0) {
-            _ if open.len() > MAX_DEPTH => return Vec::new(),
-            Ok(Event::MappingStart(anchor, _) | Event::SequenceStart(anchor, _)) => {
-                open.push(Vec::new());
-                open_anchors.push(anchor);
-                continue;
-            }
-            Ok(Event::MappingEnd) => mapping(&open.pop().unwrap_or_default()),
-            Ok(Event::SequenceEnd) => open.pop().unwrap_or_default().into(),
-            Ok(Event::Scalar(text, _, anchor, _)) => {
-                open_anchors.push(anchor);
-                if ["~", "null"].contains(&&*text) { Value::Null } else { scalar(&text) }
-            }
-            Ok(Event::Alias(anchor)) => {
-                open_anchors.push(0);
-                anchors.get(&anchor).cloned().unwrap_or_default()
-            }
-            Ok(_) => continue,
-            Err(_) => return Vec::new(),
-        };
-        if let Some(anchor @ 1..) = open_anchors.pop()
-            && value.to_string().len() < MAX_ANCHOR_BYTES
-        {
-            anchors.insert(anchor, value.clone());
-        }
-        if let Some(parent) = open.last_mut() {
-            parent.push(value);
-        }
-    }
-    open.pop().unwrap_or_default()
-}
-
-/// A key of the mapping itself overrides those of `<<`, where the first one counts.
-fn mapping(keys_and_values: &[Value]) -> Value {
-    let mut members = Map::new();
-    for [key, value] in keys_and_values.as_chunks().0 {
-        if key == "<<" {
-            for (name, inherited) in items(value).iter().filter_map(Value::as_object).flatten() {
-                members.entry(name).or_insert_with(|| inherited.clone());
-            }
-        } else {
-            members.insert(text_of(key), value.clone());
-        }
-    }
-    members.into()
-}
-
-/// Returns the assignments of a properties file.
-pub fn properties(text: &str) -> Settings {
-    let text = &text.replace("\\\n", "");
-    let mut settings = Settings::new();
-    for line in regex!(r"(?m)^[ \t]*([\w.\[\]-]+)[ \t]*[=:](.*)").captures_iter(text) {
-        let value = capture(regex!(r#"^\s*(?:"(.*)"|'(.*)'|#.*|(.*?)(?: #|$))"#), group(&line, 2));
-        settings.insert(line[1].into(), value.unwrap_or("").trim().into());
-    }
-    settings
 }
 
 /// Returns what stands for a value. It gets the name of the variable and that value.

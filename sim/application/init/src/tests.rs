@@ -257,6 +257,14 @@ fn merged_keys_of_yaml_do_not_override_others() {
 }
 
 #[test]
+fn yaml_keeps_its_spelling_and_its_empty_mappings() {
+    let text = "a: on\nb: 2024_01\nc: {}\nd: @version@\ne: [\n  1\n]\n";
+    let expected =
+        serde_json::json!({"a": "on", "b": "2024_01", "c": {}, "d": "@version@", "e": [1]});
+    assert_eq!(documents(text), [expected]);
+}
+
+#[test]
 fn a_quoted_error_is_inert_and_has_no_secret() {
     let secrets = secrets::in_repository(&repository(COMPOSE));
     let mut draft = Draft::default();

@@ -1,5 +1,6 @@
 //! Reads the configuration of a Spring Boot application, also that on its config server.
 
+use seedlog_config_files::raw;
 use seedlog_text::{is_listed, letters};
 
 use crate::repository::{File, Repository};
@@ -20,7 +21,7 @@ pub struct Spring {
 
 fn documents(file: &File) -> Vec<Settings> {
     if file.has_extension("properties") {
-        vec![syntax::properties(&file.text)]
+        raw::properties(&file.text).unwrap_or_default()
     } else {
         syntax::documents(&file.text).iter().map(syntax::flatten).collect()
     }
