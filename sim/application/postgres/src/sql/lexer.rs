@@ -105,7 +105,8 @@ pub(super) fn in_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || !byte.is_ascii()
 }
 
-pub(crate) struct Lexer<'a> {
+/// Reads one token at a time. The lexers for MySQL and for probes are built on it.
+pub struct Lexer<'a> {
     pub rest: &'a [u8],
 }
 

@@ -5,8 +5,7 @@ mod mysql;
 mod reach;
 mod usage;
 
-pub(crate) use lexer::Lexer;
-pub use lexer::{Operand, Token, after, before, items, operands, tokenize, word};
+pub use lexer::{Lexer, Operand, Token, after, before, items, operands, tokenize, word};
 pub use mysql::{MySqlLexer, MySqlStatement};
 pub(crate) use reach::{Action, REMOTE_EXTENSIONS, Reach};
 pub use usage::{Name, Usage};

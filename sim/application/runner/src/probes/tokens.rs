@@ -1,5 +1,7 @@
-//! Splits a query into tokens from which its parts can be written again. The lexers of the proxies
+//! Splits a query into tokens from which its parts can be written again. The tokens of the proxies
 //! keep neither the operators nor the spelling.
+
+use seedlog_postgres::sql::{self, Lexer, Operand};
 
 /// This bounds all recursion over tokens.
 const MAX_DEPTH: usize = 32;
@@ -14,6 +16,7 @@ pub enum Kind {
     QuotedName,
     Text,
     Number,
+    OtherOperand,
     Symbol,
     Parentheses,
     Brackets,
@@ -82,57 +85,37 @@ pub fn items(tokens: &[Token]) -> impl Iterator<Item = &[Token]> {
     tokens.split(|token| token.is(","))
 }
 
-fn skip_spaces_and_comments(mut sql: &str) -> &str {
-    loop {
-        sql = sql.trim_start();
-        let end = match sql.get(..2) {
-            Some("--") => "\n",
-            Some("/*") => "*/",
-            _ => return sql,
-        };
-        sql = sql[2..].split_once(end).map_or("", |(_, rest)| rest);
+/// Takes the next token, and returns its kind.
+fn take_token(lexer: &mut Lexer<'_>) -> Option<Kind> {
+    let first = *lexer.rest.first()?;
+    if OPERATORS.iter().any(|operator| lexer.eat(operator.as_bytes())) {
+        return Some(Kind::Symbol);
+    } else if first == b'`' {
+        lexer.quoted(false);
+        return Some(Kind::QuotedName);
     }
-}
-
-/// Returns the length of a quoted string or name, in which a doubled quote stands for itself.
-fn quoted_length(sql: &str, quote: char) -> usize {
-    let mut end = 0;
-    while sql[end..].starts_with(quote) {
-        end = sql[end + 1..].find(quote).map_or(sql.len(), |length| end + length + 2);
-    }
-    end
+    Some(match lexer.token()? {
+        sql::Token::Word(word) if word == "case" => Kind::Case,
+        sql::Token::Word(_) => Kind::Word,
+        sql::Token::Quoted(_) => Kind::QuotedName,
+        sql::Token::Operand(_) if first.is_ascii_digit() => Kind::Number,
+        sql::Token::Operand(Operand::Literal(_)) if first == b'\'' => Kind::Text,
+        // The value of `$1`, `E'..'` or `$$..$$` is not its text without the quotes.
+        sql::Token::Operand(_) => Kind::OtherOperand,
+        sql::Token::Symbol(b'(') => Kind::Parentheses,
+        sql::Token::Symbol(b'[') => Kind::Brackets,
+        sql::Token::Symbol(_) | sql::Token::Group(_) => Kind::Symbol,
+    })
 }
 
 fn next_token(rest: &mut &str) -> Option<Token> {
-    let sql = skip_spaces_and_comments(rest);
-    let first = sql.chars().next()?;
-    let kind = match first {
-        '\'' => Kind::Text,
-        '"' | '`' => Kind::QuotedName,
-        '0'..='9' => Kind::Number,
-        '(' => Kind::Parentheses,
-        '[' => Kind::Brackets,
-        _ if first.is_alphabetic() || first == '_' => Kind::Word,
-        _ => Kind::Symbol,
-    };
-    let word_length = |others: &str| {
-        sql.find(|next: char| !next.is_alphanumeric() && !others.contains(next))
-            .unwrap_or(sql.len())
-    };
-    let length = match kind {
-        Kind::Text | Kind::QuotedName => quoted_length(sql, first),
-        Kind::Number => word_length("."),
-        Kind::Word | Kind::Case => word_length("_$"),
-        Kind::Symbol | Kind::Parentheses | Kind::Brackets => {
-            let operator = OPERATORS.into_iter().find(|operator| sql.starts_with(operator));
-            operator.map_or(first.len_utf8(), str::len)
-        }
-    };
-    let follows_space = sql.len() < rest.len();
-    *rest = &sql[length..];
-    let text = sql[..length].to_owned();
-    let kind = if text.eq_ignore_ascii_case("case") { Kind::Case } else { kind };
-    Some(Token { kind, text, inner: Vec::new(), follows_space })
+    let mut lexer = Lexer { rest: rest.as_bytes() };
+    lexer.skip_comments_and_spaces();
+    let start = rest.len() - lexer.rest.len();
+    let kind = take_token(&mut lexer)?;
+    let (taken, after) = rest.split_at(rest.len() - lexer.rest.len());
+    *rest = after;
+    Some(Token { kind, text: taken[start..].into(), inner: Vec::new(), follows_space: start > 0 })
 }
 
 fn group(rest: &mut &str, end: &str, depth: usize) -> Option<Vec<Token>> {
