@@ -74,12 +74,14 @@ pub fn survey_cached(name: &str, bytes: &[u8], cache: &mut Cache) -> Result<Vec<
             let decoded = text::decode(bytes);
             let is_undecodable = decoded.is_err() && bytes.len() <= MAX_BYTES;
             let text = decoded.unwrap_or_else(|_| text::searchable(bytes));
-            // Color codes can hide the keys of a client from `has_delivery_settings`.
-            let may_be_client = is_undecodable && letters(&text).contains("bootstrapservers");
+            // The characters that make it undecodable can also hide its keys.
+            let mentions_kafka = |text| contains_any(&letters(text), "kafka bootstrapservers");
+            let may_hide_settings =
+                is_undecodable && (mentions_kafka(&base) || mentions_kafka(&text));
             // The error appears when the application of a broken companion is read.
             let is_companion = framework::is_application(name) || base.starts_with("appsettings");
             if detect::has_delivery_settings(&text)
-                || may_be_client
+                || may_hide_settings
                 || is_companion && letters(&text).contains("kafka")
             {
                 Err(error)

@@ -361,7 +361,11 @@ proptest! {
     fn no_input_panics(
         sample in prop::sample::select(vec![PROPERTIES, SPRING, STRIMZI, DESCRIBE]),
         changes in prop::collection::vec(
-            (any::<prop::sample::Index>(), 0..9_usize, "[\\\\${}:=\\[\\]\n \"'&*#é€\u{a0}\u{2003}0-9-]{0,4}"),
+            (
+                any::<prop::sample::Index>(),
+                0..9_usize,
+                "[\\\\${}:=\\[\\]\n \"'&*#é€\u{a0}\u{2003}0-9-]{0,4}",
+            ),
             1..6,
         ),
     ) {
