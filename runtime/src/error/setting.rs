@@ -50,9 +50,6 @@ pub enum SettingError {
     #[error("{}: {source}", .path.display())]
     Unreadable { path: PathBuf, source: io::Error },
     #[doc(hidden)]
-    #[error("{}: the file is UTF-16; save it as UTF-8", .path.display())]
-    Utf16 { path: PathBuf },
-    #[doc(hidden)]
     #[error("{}:{line}: {reason}", .path.display())]
     Syntax { path: PathBuf, line: usize, reason: String },
     #[doc(hidden)]

@@ -1,8 +1,11 @@
 //! Reads the configuration of a Spring Boot application, also that on its config server.
 
+use seedlog_config_files::raw;
+use seedlog_text::{is_listed, letters};
+
 use crate::repository::{File, Repository};
 use crate::syntax::{self, Settings};
-use crate::text::{capture, capture_all, distinct, is_listed, letters, regex};
+use crate::text::{capture, capture_all, distinct, regex};
 
 const EXTENSIONS: &str = "yml yaml properties";
 
@@ -18,7 +21,7 @@ pub struct Spring {
 
 fn documents(file: &File) -> Vec<Settings> {
     if file.has_extension("properties") {
-        vec![syntax::properties(&file.text)]
+        raw::properties(&file.text).unwrap_or_default()
     } else {
         syntax::documents(&file.text).iter().map(syntax::flatten).collect()
     }
