@@ -11,8 +11,7 @@ use std::sync::Once;
 use clap::Args;
 use seedlog_recording::{Origin, is_recording};
 use seedlog_runner::{
-    Console, Effects, Note, Outcome, Resume, SearchOptions, Shard, Spec, StoreOption, Test, search,
-    try_inputs,
+    Console, Effects, Note, Outcome, Resume, Shard, Spec, StoreOption, Test, search, try_inputs,
 };
 
 use super::cli::{ShardChoice, shard};
@@ -68,8 +67,6 @@ pub struct TestArgs {
     pub record: Option<PathBuf>,
     #[command(flatten)]
     pub spec: Spec,
-    #[command(flatten)]
-    pub options: SearchOptions,
     /// Run only part I of N of the plan, counted from 1, such as `2/8`. `auto` works as in a sweep.
     #[arg(long, value_name = "I/N", value_parser = shard, conflicts_with = "replay")]
     pub shard: Option<ShardChoice>,
@@ -201,16 +198,8 @@ pub fn with_console<T>(verbose: bool, work: impl FnOnce(&Console<'_>) -> T) -> T
 }
 
 /// Returns the file of a test: the one that the command line names, or else the default one.
-fn test_file(
-    args: &TestArgs,
-    spec: &mut Spec,
-    options: &mut SearchOptions,
-) -> Result<Option<PathBuf>, CommandError> {
-    let named = args.scenario.clone().or(args.replay.clone()).or_else(|| options.take_scenario());
-    let named = named.or_else(|| {
-        let file = spec.postgres.as_mut().filter(|given| given.ends_with(".toml"))?;
-        Some(std::mem::take(file).into())
-    });
+fn test_file(args: &TestArgs, spec: &mut Spec) -> Result<Option<PathBuf>, CommandError> {
+    let named = args.scenario.clone().or(args.replay.clone()).or_else(|| spec.take_scenario());
     let default = Path::new(DEFAULT_FILE);
     // A broken link is an error, because the test would otherwise run without its claims.
     let has_default = default.symlink_metadata().is_ok();
@@ -220,7 +209,7 @@ fn test_file(
         }
         return Ok(Some(named));
     }
-    let replaced = match (spec.command.is_empty(), options.container.image.is_none()) {
+    let replaced = match (spec.command.is_empty(), spec.container.image.is_none()) {
         (true, true) if has_default => return Ok(Some(default.into())),
         (true, true) => return Err(CommandError::NoTestFile { file: DEFAULT_FILE }),
         _ if !has_default => return Ok(None),
@@ -247,16 +236,16 @@ fn has_process_tables(path: &Path) -> bool {
 /// Returns the paths that a test may read: its file, those of its options, and the words of its
 /// commands.
 fn input_files(file: Option<&Path>, test: &Test) -> Vec<PathBuf> {
-    let Test { spec, options, processes, directory, .. } = test;
+    let Test { spec, processes, directory, .. } = test;
     let mut paths = Vec::from_iter(spec.input_file.iter().chain(&spec.input_records).cloned());
     let lists = [&spec.schema, &spec.key_schema, &spec.preload, &spec.template];
-    let lists = lists.into_iter().chain([&options.env_file, &options.password_file]);
+    let lists = lists.into_iter().chain([&spec.env_file, &spec.password_file]);
     let mut arguments = Vec::from_iter(lists.flatten().chain(&spec.postgres));
     for format in spec.topic.values() {
         paths.extend(format.input_file.iter().chain(&format.input_records).cloned());
         arguments.extend(format.schema.iter().chain(&format.key_schema));
     }
-    for store in [&options.mysql, &options.mongodb, &options.redis] {
+    for store in [&spec.mysql, &spec.mongodb, &spec.redis] {
         if let Some(StoreOption::File(file)) = store {
             arguments.push(file);
         }
@@ -298,13 +287,12 @@ pub fn replay(path: &Path, html: Option<&Path>, json: bool) -> Result<u8, Comman
 
 /// Tests an application, and returns the exit code of the verdict. `words` are the command line.
 pub fn command(args: &TestArgs, words: &[OsString]) -> Result<u8, CommandError> {
-    let mut options = args.options.clone();
     let mut spec = args.spec.clone();
-    let file = test_file(args, &mut spec, &mut options)?;
+    let file = test_file(args, &mut spec)?;
     let file = file.as_deref();
     file.map_or(Ok(()), reject_recording)?;
     file.map_or(Ok(()), seedlog_init::check_edited)?;
-    let mut test = Test::with_options(file, spec, options).map_err(CommandError::Test)?;
+    let mut test = Test::new(file, spec).map_err(CommandError::Test)?;
     test.warnings().for_each(|warning| warn(&warning));
     if let Some(bootstrap) = &args.kafka {
         test.use_kafka(bootstrap.clone(), args.spec.allow_remote);

@@ -8,8 +8,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use seedlog_runner::{
-    Console, Effects, FirstRun, FirstRunError, SearchOptions, Spec, Test, first_run,
-    image_variables,
+    Console, Effects, FirstRun, FirstRunError, Spec, Test, first_run, image_variables,
 };
 
 use crate::compose::{Model, Project};
@@ -89,10 +88,8 @@ fn save(path: &Path, text: &str, draft: &Draft) -> Result<(), Error> {
 }
 
 /// Returns the only option of a run that its test file cannot have.
-fn isolation_of(options: &Options) -> SearchOptions {
-    let mut search = SearchOptions::default();
-    search.no_isolation = options.no_isolation;
-    search
+fn isolation_of(options: &Options) -> Spec {
+    Spec { no_isolation: options.no_isolation, ..Spec::default() }
 }
 
 /// Checks the options that may have secrets, as a test of their own.
@@ -101,15 +98,23 @@ fn given_test(options: &Options) -> Result<Test, FirstRunError> {
         options.clone();
     command.extend_from_slice(&options.compose);
     let postgres = postgres.map(|_| String::new());
-    let spec =
-        Spec { command, env, input_http, value, key, header, reset, postgres, ..Spec::default() };
-    let mut search = isolation_of(options);
-    search.env_file.clone_from(&options.env_file);
-    search.setup.clone_from(&options.setup);
+    let mut spec = Spec {
+        command,
+        env,
+        input_http,
+        value,
+        key,
+        header,
+        reset,
+        postgres,
+        ..isolation_of(options)
+    };
+    spec.env_file.clone_from(&options.env_file);
+    spec.setup.clone_from(&options.setup);
     if options.compose.is_empty() {
-        search.container.clone_from(&options.container);
+        spec.container.clone_from(&options.container);
     }
-    Ok(Test::with_options(None, spec, search)?)
+    Ok(Test::new(None, spec)?)
 }
 
 fn describe(run: &FirstRun) -> String {
@@ -141,7 +146,7 @@ fn explore(
         save(&path, &draft.text(&str::to_owned), &draft)?;
         let activity = format!("waiting for the outputs of {title}");
         let in_run = Console { progress: &|_| (console.progress)(&activity), ..*console };
-        let test = Test::with_options(Some(&path), Spec::default(), isolation_of(options));
+        let test = Test::new(Some(&path), isolation_of(options));
         // Even SIGKILL then leaves no secret, and a directory only if the run needs other files.
         let _ = fs::remove_file(&path).and_then(|()| fs::remove_dir(&scratch.0));
         let goes_on = match test.map_err(Into::into).and_then(|test| first_run(&test, &in_run)) {
@@ -215,10 +220,9 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
         add_secret: &|value| secrets::add_typed(&mut secrets.borrow_mut(), value),
     };
     let starts = explore(&mut planner, options, &current, &mut interview)?;
-    let Spec { command, env, input_http, value, key, header, reset, .. } =
+    let Spec { command, env, input_http, value, key, header, reset, setup, .. } =
         given.spec_without_secrets();
     let command = if project.is_some() { Vec::new() } else { command };
-    let setup = given.options_without_secrets().setup;
     let public =
         Options { command, env, input_http, value, key, header, reset, setup, ..options.clone() };
     let effects = planner.failed_run().map(|effects| effects.hidden(&hide));

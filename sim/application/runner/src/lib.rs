@@ -72,7 +72,6 @@ pub use search::{
 };
 pub use secrets::SecretDetector;
 pub use spec::{
-    ContainerOptions, SearchOptions, SkippableNames, Spec, StoreOption, Test, skippable_names,
-    test_file_schema,
+    ContainerOptions, SkippableNames, Spec, StoreOption, Test, skippable_names, test_file_schema,
 };
 pub use trial::Note;

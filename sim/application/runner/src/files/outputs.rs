@@ -97,7 +97,7 @@ impl<'a> OutputFiles<'a> {
     }
 
     pub fn of(test: &'a Test, parameters: &Parameters, finder: &'a Finder) -> Option<Self> {
-        let outputs = &test.options.output_file;
+        let outputs = &test.spec.output_file;
         (!outputs.is_empty()).then(|| OutputFiles::new(outputs, parameters, finder))
     }
 

@@ -1,7 +1,7 @@
 use super::{FirstPacket, Listeners, Opening, Routes};
 use crate::history::HostPort;
 use crate::spec::tests::spec;
-use crate::spec::{SearchOptions, Spec, StoreOption, Test};
+use crate::spec::{Spec, StoreOption, Test};
 
 const API_VERSIONS: &[u8] = b"\0\0\0\x0a\0\x12\0\0\0\0\0\x01\xff\xff";
 const STARTUP: &[u8] = b"\0\0\0\x10\0\x03\0\0user\0a\0\0";
@@ -13,14 +13,11 @@ fn routes() -> Routes {
         postgres: Some("schema.sql".into()),
         http: vec!["payments".into()],
         tcp: vec!["queue=127.0.0.1:5672".into()],
-        ..spec()
-    };
-    let options = SearchOptions {
         mysql: Some(StoreOption::Enabled(true)),
         hosts: vec!["mail=ignore".into(), "127.0.0.1:4318=payments".into()],
-        ..SearchOptions::default()
+        ..spec()
     };
-    Routes::new(&Test::with_options(None, spec, options).unwrap())
+    Routes::new(&Test::new(None, spec).unwrap())
 }
 
 fn outcome(routes: &Routes, address: &str, bytes: &[u8]) -> String {

@@ -261,7 +261,7 @@ impl Facts<'_> {
     }
 
     fn unknown(&self) -> Advice {
-        let is_simulated = self.test.options.clock.is_some_and(|clock| clock.is_simulated());
+        let is_simulated = self.test.spec.clock.is_some_and(|clock| clock.is_simulated());
         ObstacleKind::Unknown.with(Step::plain(match self.error {
             Some(_) => "fix that error; the log has the application's output",
             None if is_simulated => "the cause is unknown; compare with a run on the real clock",

@@ -89,8 +89,7 @@ fn name_in<'a>(key: &str, value: &'a str) -> Option<&'a str> {
 
 impl Given {
     pub fn of(test: &Test) -> Given {
-        let mut tables =
-            vec![serde_json::to_value(&test.spec), serde_json::to_value(&test.options)];
+        let mut tables = vec![serde_json::to_value(&test.spec)];
         tables.extend(test.spec.topic.values().map(serde_json::to_value));
         tables.extend(test.spec.process.iter().map(serde_json::to_value));
         Given { tables: tables.into_iter().flatten().collect() }

@@ -3,6 +3,7 @@ use std::time::Duration;
 use super::*;
 use crate::history::{History, Partition, Submission, Trace};
 use crate::logged_error::application_error;
+use crate::spec::Spec;
 use crate::spec::tests::{spec, test_of};
 use crate::trial::{Note, Observations};
 use crate::undecided::ReasonId;
@@ -77,7 +78,7 @@ fn follow_steps(run: &Finished) -> String {
     ];
     let project = Project { files, ..Project::default() };
     let mut test = test_of(spec()).unwrap();
-    test.options.no_isolation = true;
+    test.spec.no_isolation = true;
     let mut added: Vec<String> = Vec::new();
     loop {
         let obstacle = Obstacle::of(&test, run, Failure::Unfinished, &project);
@@ -85,7 +86,7 @@ fn follow_steps(run: &Finished) -> String {
         let [setting, ..] = obstacle.step.settings() else { return added.join(" ") };
         let mut table = toml::Table::try_from(&test.spec).unwrap();
         table.insert(setting.key.into(), setting.value.as_str().into());
-        test.spec = table.try_into().unwrap();
+        test.spec = Spec { no_isolation: true, ..table.try_into().unwrap() };
         added.push(setting.to_string());
     }
 }

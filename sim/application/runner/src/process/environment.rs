@@ -192,7 +192,7 @@ impl Parameters {
         set(BROKER_VARIABLES, self.broker());
         // Without a schema for the built-in registry, one that the user has named stays in use.
         if test.spec.has_schema()
-            || test.options.step.iter().any(|step| step.has_schema())
+            || test.spec.step.iter().any(|step| step.has_schema())
             || REGISTRY_VARIABLES.iter().all(|name| !inherited.contains_key(*name))
         {
             set(REGISTRY_VARIABLES, &self.registry);
@@ -206,7 +206,7 @@ impl Parameters {
                 set(PORT_OVERRIDES, &port.to_string());
             }
         }
-        if !test.spec.http.is_empty() || test.options.s3 {
+        if !test.spec.http.is_empty() || test.spec.s3 {
             let names = ["no_proxy", "NO_PROXY"];
             let hosts = names
                 .iter()

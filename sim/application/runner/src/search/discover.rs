@@ -43,10 +43,10 @@ impl Discovered {
 
 fn given(test: &Test) -> Given {
     Given {
-        inputs: (!test.lacks_inputs()).then(|| test.spec.input.clone()),
+        inputs: (!test.spec.lacks_inputs()).then(|| test.spec.input.clone()),
         outputs: test.spec.output.clone(),
         preloaded: test.filled_topics().map(ToString::to_string).collect(),
-        ignored: test.options.ignore_topic.clone(),
+        ignored: test.spec.ignore_topic.clone(),
         has_check: test.has_sink(),
     }
 }
@@ -177,7 +177,7 @@ pub fn discover(context: &Context<'_>, console: &Console<'_>) -> Result<Discover
     }
     let mut test = test.with_topics(choice.inputs.clone(), choice.outputs.clone())?;
     let ignored = choice.ignored.iter().filter(|topic| !given.ignored.contains(topic));
-    test.options.ignore_topic.extend(ignored.cloned());
+    test.spec.ignore_topic.extend(ignored.cloned());
     test.secrets.extend(inputs.secrets());
     Ok(Discovered { test, choice, run, starts: runner.starts, trial, inputs })
 }

@@ -312,13 +312,13 @@ impl Search<'_> {
         loop {
             let started = Instant::now();
             self.confirm_all(&exploration, suspects, &mut dismissed, &mut results.findings)?;
-            if test.options.keep_going {
+            if test.spec.keep_going {
                 // The budget is for the search.
                 exploration.soft_deadline += started.elapsed();
                 exploration.deadline += started.elapsed();
             }
             let is_found = results.findings.iter().any(|it| it.reruns.reproduced > 0);
-            if !can_search || (is_found && !test.options.keep_going) {
+            if !can_search || (is_found && !test.spec.keep_going) {
                 break;
             }
             suspects = self.run_cases(&exploration, &mut dismissed, results)?;
@@ -432,9 +432,7 @@ impl Search<'_> {
                     dismissed.cases.push(suspect.id());
                     continue;
                 }
-                if test.options.keep_going
-                    && !dismissed.bugs.may_be_new(&suspect, &results.findings)
-                {
+                if test.spec.keep_going && !dismissed.bugs.may_be_new(&suspect, &results.findings) {
                     continue;
                 }
                 let mut failure = lock(&exploration.failure);
@@ -535,7 +533,7 @@ impl Search<'_> {
         dismissed: &mut Dismissed,
         findings: &mut Vec<Finding>,
     ) -> Result<(), SearchError> {
-        let keeps_going = self.context.test.options.keep_going;
+        let keeps_going = self.context.test.spec.keep_going;
         for suspect in suspects {
             let is_wanted = if keeps_going {
                 dismissed.bugs.may_be_new(&suspect, findings)

@@ -133,7 +133,7 @@ fn with_isolation(
 ) -> Result<Test, SearchError> {
     let mut test = test.clone();
     let scratch = workspace.directory.join("check");
-    if test.options.has_images() {
+    if test.spec.has_images() {
         check_containers(&scratch).map_err(SearchError::NoContainers)?;
         test.deployments = test.load_images(console.progress, &console.is_interrupted)?;
         test.add_file_secrets();
@@ -204,7 +204,7 @@ pub fn search(
 }
 
 fn lacks_topics(test: &Test) -> bool {
-    test.lacks_inputs() || test.lacks_outputs()
+    test.spec.lacks_inputs() || test.spec.lacks_outputs()
 }
 
 fn run_on_cluster(
@@ -214,13 +214,13 @@ fn run_on_cluster(
     console: &Console<'_>,
     secrets: &RefCell<Secrets>,
 ) -> Result<Outcome, SearchError> {
-    let skipped = &Skipped::parse(&test.options.skip)?;
+    let skipped = &Skipped::parse(&test.spec.skip)?;
     let replayed = is_replay.then(|| replayed_faults(test)).transpose()?;
-    if test.options.exact && (!is_replay || test.options.trial.is_none()) {
+    if test.spec.exact && (!is_replay || test.spec.trial.is_none()) {
         return Err(SearchError::NoRecordedTrial);
-    } else if test.options.exact && test.options.clock == Some(ClockKind::Real) {
+    } else if test.spec.exact && test.spec.clock == Some(ClockKind::Real) {
         return Err(SearchError::ExactOnRealClock);
-    } else if test.debugger.is_some() && test.options.clock == Some(ClockKind::Real) {
+    } else if test.debugger.is_some() && test.spec.clock == Some(ClockKind::Real) {
         return Err(SearchError::DebugOnRealClock);
     }
     let mode = Mode { skipped, replayed, kafka: None, records: keeps_cluster, secrets };
@@ -288,7 +288,7 @@ fn with_context<T>(
     let direct = DirectServers::new(&test, &brokers, original);
     test.isolation.iter_mut().for_each(|isolation| isolation.direct = direct.clone());
     // The inputs may need what the setup command creates.
-    let first = if test.options.has_setup() { &Test::without_options()? } else { &test };
+    let first = if test.spec.has_setup() { &Test::without_options()? } else { &test };
     let mut inputs = crate::inputs::build(first, &workspace)?;
     let databases = postgres.and_then(seedlog_postgres::Server::created_databases);
     let console = &Console { progress: &progress_with_cleanup(console, databases), ..*console };
@@ -300,7 +300,7 @@ fn with_context<T>(
         test: &test,
         inputs: &inputs.clone(),
         workspace: &workspace,
-        clock: test.options.clock.unwrap_or(ClockKind::Simulated),
+        clock: test.spec.clock.unwrap_or(ClockKind::Simulated),
         seed: Seed::default(),
         stores: &[],
         kafka: None,
@@ -311,7 +311,7 @@ fn with_context<T>(
         first_write: &Mutex::new(None),
     };
     let mut test = test.clone();
-    if test.options.has_setup() {
+    if test.spec.has_setup() {
         test = set_up(&without_stores, &mut stores, console)?;
         inputs = crate::inputs::build(&test, &workspace)?;
     }
@@ -342,7 +342,7 @@ fn set_up(
 fn with_output_files(test: &Test, files: Vec<String>, console: &Console<'_>) -> Test {
     (console.line)(&format!("judging the files that get every input: {}", files.join(", ")));
     let mut test = test.clone();
-    test.options.output_file = files;
+    test.spec.output_file = files;
     test
 }
 
@@ -411,7 +411,7 @@ fn test_topics(
     if results.baseline.is_some() && inputs.guessed_framing() != context.inputs.guessed_framing() {
         test.spec.framing = inputs.guessed_framing();
     }
-    test.options.plain_start |= results.needs_plain_start;
+    test.spec.plain_start |= results.needs_plain_start;
     if inputs.is_fixed && !context.inputs.is_fixed {
         test.spec.time_step = Some("100ms".into());
     }
@@ -426,7 +426,7 @@ fn run_with_fallback(
     started: Instant,
 ) -> Result<adapt::Attempt, SearchError> {
     let preparation = started.elapsed();
-    let options = &context.test.options;
+    let options = &context.test.spec;
     let mut result = run_with_cache(context, mode, console, started, preparation);
     if matches!(result, Err(SearchError::Clock(Fallback::Differs))) && context.is_self_contained() {
         (console.line)(&format!(

@@ -71,8 +71,8 @@ fn untestable_reason(test: &Test, baseline: &Baseline, run: &Finished) -> Option
         return Some(Failure::Rejected(format!("no offset was committed, and {error}")));
     } else if let Some(unused) = unused_dependency(test, run) {
         return Some(Failure::Untestable(unused.reason()));
-    } else if !test.options.output_file.is_empty() && baseline.total(&Destination::Sink) == 0 {
-        let names = test.options.output_file.join(" and ");
+    } else if !test.spec.output_file.is_empty() && baseline.total(&Destination::Sink) == 0 {
+        let names = test.spec.output_file.join(" and ");
         return Some(Failure::Untestable(
             ReasonId::EmptyOutputFile.with(format!("no input reached {names}; check output-file")),
         ));
@@ -98,7 +98,7 @@ fn has_cleaned_up(run: &Finished) -> bool {
 
 /// Attributes a failure to start to the simulated clock, until the real one fails too.
 pub(super) fn search_error(context: &Context<'_>, fatal: Fatal) -> SearchError {
-    let may_fall_back = context.clock.is_simulated() && context.test.options.clock.is_none();
+    let may_fall_back = context.clock.is_simulated() && context.test.spec.clock.is_none();
     if may_fall_back && fatal.may_be_due_to_clock() {
         return Fallback::CannotStart(fatal.to_string()).into();
     }
@@ -151,8 +151,8 @@ impl Search<'_> {
         };
         let has_settled = runs.iter().any(|run| run.end == End::Settled);
         // The search that has recorded a trial has compared the clocks.
-        let is_compared = self.is_replay && test.options.trial.is_some() && has_settled;
-        let may_change_clock = test.options.clock.is_none() && !test.options.exact;
+        let is_compared = self.is_replay && test.spec.trial.is_some() && has_settled;
+        let may_change_clock = test.spec.clock.is_none() && !test.spec.exact;
         // The real clock cannot skip a step's long wait.
         let fits_real_time = test.step_layout().wait <= test.idle;
         let can_compare = clock.is_simulated() && may_change_clock && fits_real_time;

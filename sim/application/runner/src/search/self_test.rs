@@ -15,7 +15,7 @@ pub fn self_test(clock: ClockKind, is_isolated: bool, console: &Console<'_>) -> 
     // With the simulated clock, this takes no time.
     let wait = if clock.is_simulated() { "sleep 5" } else { ":" };
     test.processes[0].command = vec![format!("{wait} && : > $TMPDIR/file && echo {MARK}; exit 1")];
-    test.options.no_isolation = !is_isolated;
+    test.spec.no_isolation = !is_isolated;
     let secrets = &RefCell::new(test.secrets.clone());
     let result = with_context(&test, None, secrets, console, |context, console| {
         if clock.is_simulated() {

@@ -11,7 +11,7 @@ pub fn prepare(
     context: &Context<'_>,
     console: &Console<'_>,
 ) -> Result<Option<StartCache>, SearchError> {
-    if context.test.options.plain_start {
+    if context.test.spec.plain_start {
         return Ok(None);
     }
     let Some(mut cache) = StartCache::new(context.test, &context.workspace.directory) else {

@@ -370,7 +370,7 @@ impl<'a> StepRunner<'a> {
     }
 
     pub fn poll(&mut self, context: &mut StepContext<'_>) {
-        if self.script.test.options.step.iter().any(|step| step.script().is_some()) {
+        if self.script.test.spec.step.iter().any(|step| step.script().is_some()) {
             self.balancer.update(context.servers, &mut self.script.parameters);
         }
         for mut running in std::mem::take(&mut self.running) {

@@ -11,7 +11,7 @@ use super::error::SpecError;
 use super::stores::placeholders;
 use super::trial::RecordedTrial;
 use super::upgrade::{Upgrade, Words};
-use super::{ContainerOptions, Process, SearchOptions, SetupJob, Spec, Test, dotenv, is_url};
+use super::{ContainerOptions, Process, SetupJob, Spec, Test, dotenv, is_url};
 use crate::claim::Kind;
 use crate::diagnosis::Cause;
 use crate::fault::Fault;
@@ -33,11 +33,7 @@ struct Command<'a> {
 }
 
 /// Returns the commands of a test. `directory` is the working directory of the application.
-fn commands<'a>(
-    spec: &'a mut Spec,
-    options: &'a mut SearchOptions,
-    directory: &Path,
-) -> Vec<Command<'a>> {
+fn commands<'a>(spec: &'a mut Spec, directory: &Path) -> Vec<Command<'a>> {
     let mut all = Vec::new();
     let mut add = |label: &str, syntax, words: &'a mut [String]| {
         all.push(Command { label: label.into(), words, syntax, is_environment: false })
@@ -52,12 +48,12 @@ fn commands<'a>(
     }
     let after_commands = 1 + environments.len();
     environments.push(environment("env".into(), &mut spec.env));
-    for command in options.upgrade.iter_mut().flat_map(Upgrade::commands_mut) {
+    for command in spec.upgrade.iter_mut().flat_map(Upgrade::commands_mut) {
         add("upgrade", Syntax::of_command(command, directory), command);
     }
-    let mut containers = Vec::from_iter(options.containers.values_mut());
-    containers.push(&mut options.container);
-    for SetupJob { name, command, env, container } in &mut options.setup_jobs {
+    let mut containers = Vec::from_iter(spec.containers.values_mut());
+    containers.push(&mut spec.container);
+    for SetupJob { name, command, env, container } in &mut spec.setup_jobs {
         add(&format!("command of {name}"), Syntax::of_command(command, directory), command);
         environments.push(environment(format!("env of {name}"), env));
         containers.push(container);
@@ -69,7 +65,7 @@ fn commands<'a>(
             add("entrypoint", Syntax::of_command(words, directory), words);
         }
     }
-    add("setup", Syntax::Script, options.setup.as_mut_slice());
+    add("setup", Syntax::Script, spec.setup.as_mut_slice());
     add("reset", Syntax::Script, spec.reset.as_mut_slice());
     add("check", Syntax::Script, spec.check.as_mut_slice());
     add("input-command", Syntax::Script, spec.input_command.as_mut_slice());
@@ -91,7 +87,7 @@ fn commands<'a>(
         );
         add(&format!("header of {topic}"), Syntax::Arguments, &mut format.header);
     }
-    for (number, step) in (1..).zip(&mut options.step) {
+    for (number, step) in (1..).zip(&mut spec.step) {
         add(&format!("command of step {number}"), Syntax::Script, step.command.as_mut_slice());
         add(&format!("sql of step {number}"), Syntax::Record, step.sql.as_mut_slice());
         add(&format!("request of step {number}"), Syntax::Arguments, step.request.as_mut_slice());
@@ -107,13 +103,12 @@ fn commands<'a>(
 /// Collects the secrets of all commands. Fails if one refers to a variable that is not set.
 pub fn find_secrets(
     spec: &Spec,
-    options: &SearchOptions,
     directory: &Path,
     in_files: &Variables,
 ) -> Result<Secrets, SpecError> {
-    let scanner = Scanner::new(placeholders(spec, options));
+    let scanner = Scanner::new(placeholders(spec));
     let mut values = Vec::new();
-    for command in commands(&mut spec.clone(), &mut options.clone(), directory) {
+    for command in commands(&mut spec.clone(), directory) {
         let found = scanner.find(command.words, command.syntax);
         values.extend(found.into_iter().map(|found| found.secret));
         for name in secrets::variables(command.words) {
@@ -122,7 +117,7 @@ pub fn find_secrets(
             }
             let Some(value) = std::env::var(name)
                 .ok()
-                .or(in_files.get(name).cloned().filter(|_| options.has_images()))
+                .or(in_files.get(name).cloned().filter(|_| spec.has_images()))
             else {
                 return Err(SpecError::UnsetSecret { option: command.label, name: name.into() });
             };
@@ -132,11 +127,11 @@ pub fn find_secrets(
             }
         }
     }
-    for name in secrets::variables(options.scram_password.as_slice()) {
+    for name in secrets::variables(spec.scram_password.as_slice()) {
         std::env::var(name)
             .map_err(|_| SpecError::UnsetVariable { variable: name.into() }.at("scram-password"))?;
     }
-    values.extend(options.scram_password.iter().map(|given| with_variables(given).into()));
+    values.extend(spec.scram_password.iter().map(|given| with_variables(given).into()));
     Ok(Secrets::new(values))
 }
 
@@ -163,28 +158,14 @@ impl Test {
     /// Returns the options with `{env:SEEDLOG_SECRET_1}` and so on in place of their secrets.
     #[must_use]
     pub fn spec_without_secrets(&self) -> Spec {
-        self.without_secrets().spec
-    }
-
-    /// Does the same for the further options.
-    #[must_use]
-    pub fn options_without_secrets(&self) -> SearchOptions {
-        self.without_secrets().options
-    }
-
-    fn without_secrets(&self) -> ReplayTable<'_> {
-        let table = ReplayTable {
-            spec: self.spec.clone(),
-            options: self.options.clone(),
-            directory: &self.application_directory,
-            notes: String::new(),
-        };
-        self.secrets.redact(table).into_inner()
+        let directory = &self.application_directory;
+        let table = ReplayTable { spec: self.spec.clone(), directory, notes: String::new() };
+        self.secrets.redact(table).into_inner().spec
     }
 
     /// Adds the passwords with which the application may log in.
     pub(super) fn add_passwords(&mut self) -> Result<(), SpecError> {
-        for file in &self.options.password_file {
+        for file in &self.spec.password_file {
             let path = self.directory.join(file);
             self.secrets.add_password_file(&path)?;
         }
@@ -202,7 +183,7 @@ impl Test {
         let names = processes.chain(topics.map(|topic| &**topic));
         let mut public: Vec<Secret> = names.map(Secret::from).collect();
         public.extend(shell::PLACEHOLDERS.map(|name| format!("{{{name}}}").into()));
-        let names = placeholders(&self.spec, &self.options);
+        let names = placeholders(&self.spec);
         public.extend(names.iter().map(|name| format!("{{{name}}}").into()));
         let words = self
             .processes
@@ -232,7 +213,7 @@ impl Test {
 
     /// Returns the words of a command without the secrets that its syntax shows.
     fn hide(&self, words: &[String], syntax: Syntax) -> Vec<String> {
-        Scanner::new(placeholders(&self.spec, &self.options)).hide(words, syntax)
+        Scanner::new(placeholders(&self.spec)).hide(words, syntax)
     }
 
     /// Returns text for a terminal, without the secrets of the test.
@@ -244,9 +225,7 @@ impl Test {
     #[must_use]
     pub fn commands(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        for command in
-            commands(&mut self.spec.clone(), &mut self.options.clone(), &self.application_directory)
-        {
+        for command in commands(&mut self.spec.clone(), &self.application_directory) {
             let mut words = self.hide(command.words, command.syntax);
             if command.syntax == Syntax::Record {
                 continue;
@@ -256,7 +235,7 @@ impl Test {
             let text = self.printable(&words.join(" "));
             lines.push(format!("{}: {text}", command.label));
         }
-        for (number, step) in (1..).zip(&self.options.step) {
+        for (number, step) in (1..).zip(&self.spec.step) {
             lines.extend(
                 step.sql.iter().map(|sql| format!("sql of step {number}: {}", self.printable(sql))),
             );
@@ -298,7 +277,7 @@ impl Test {
         if self.spec.allow_remote || self.kafka.as_ref().is_some_and(|kafka| kafka.allows_remote) {
             options.push_str(" --allow-remote");
         }
-        if self.options.no_isolation {
+        if self.spec.no_isolation {
             options.push_str(" --no-isolation");
         }
         if self.has_other_command {
@@ -334,22 +313,21 @@ impl Test {
     /// Returns a scenario that repeats the test with these faults, for the current directory.
     pub(crate) fn replay_file(&self, faults: &[Fault], trial: Option<RecordedTrial>) -> String {
         // Replay files are shared, and each user consents to remote servers separately.
-        let spec = Spec { fault: Some(faults.to_vec()), allow_remote: false, ..self.spec.clone() };
+        let mut spec =
+            Spec { fault: Some(faults.to_vec()), allow_remote: false, ..self.spec.clone() };
         let directory = &self.application_directory;
-        let mut options = self.options.clone();
         // These say what is right. The others only choose the faults and the findings of a search.
-        options
-            .skip
+        spec.skip
             .retain(|name| [Kind::Stuck.key(), Cause::BlockedByBadRecord.id()].contains(&&**name));
-        options.allow_repeated_inputs = self.intent.allows_repeated_inputs
+        spec.allow_repeated_inputs = self.intent.allows_repeated_inputs
             && faults.iter().any(|fault| fault.action.repeats_inputs());
         // The file must also work with --kafka, and on a system without the simulated clock.
-        options.clock = options.clock.filter(|clock| !clock.is_simulated());
+        spec.clock = spec.clock.filter(|clock| !clock.is_simulated());
         if trial.is_some() {
-            options.start_time = self.start_time().as_secs().try_into().ok();
+            spec.start_time = self.start_time().as_secs().try_into().ok();
         }
-        options.trial = trial;
-        let table = ReplayTable { spec, options, directory, notes: String::new() };
+        spec.trial = trial;
+        let table = ReplayTable { spec, directory, notes: String::new() };
         let lines: Vec<&str> =
             self.scenario.lines().filter(|line| !line.trim().is_empty()).collect();
         format!("{}\n\n{}", lines.join("\n"), self.secrets.redact(table).to_toml())
@@ -361,8 +339,6 @@ impl Test {
 struct ReplayTable<'a> {
     #[serde(flatten)]
     spec: Spec,
-    #[serde(flatten)]
-    options: SearchOptions,
     /// The working directory of the application.
     #[serde(skip)]
     directory: &'a Path,
@@ -381,12 +357,12 @@ impl Redacted<ReplayTable<'_>> {
 impl Redact for ReplayTable<'_> {
     /// Replaces secrets with references to variables, so that the file still works.
     fn hide(&mut self, _: &Secrets) {
-        let mut scanner = Scanner::new(placeholders(&self.spec, &self.options));
+        let mut scanner = Scanner::new(placeholders(&self.spec));
         // The scanner recognizes a secret by the name before it.
-        let password = self.options.scram_password.as_ref();
+        let password = self.spec.scram_password.as_ref();
         let mut password = password.map(|given| format!("{PASSWORD_PREFIX}{given}"));
         let words = password.as_mut_slice();
-        let mut commands = commands(&mut self.spec, &mut self.options, self.directory);
+        let mut commands = commands(&mut self.spec, self.directory);
         commands.push(Command {
             label: "scram-password".into(),
             words,
@@ -419,6 +395,6 @@ impl Redact for ReplayTable<'_> {
             });
             words.clone_from_slice(&replaced);
         }
-        self.options.scram_password = password.map(|word| word.replacen(PASSWORD_PREFIX, "", 1));
+        self.spec.scram_password = password.map(|word| word.replacen(PASSWORD_PREFIX, "", 1));
     }
 }

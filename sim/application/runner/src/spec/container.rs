@@ -11,9 +11,10 @@ use schemars::JsonSchema;
 use seedlog::collections::CollectTree as _;
 use serde::{Deserialize, Serialize};
 
+use super::format::make_absolute;
 use super::name::is_name;
 use super::upgrade::Words;
-use super::{SearchOptions, Test, one_or_many};
+use super::{Spec, Test, one_or_many};
 use crate::secrets::{Secret, in_document};
 
 const MAX_GRACE_PERIOD: Duration = Duration::from_hours(24);
@@ -182,11 +183,10 @@ impl ContainerOptions {
     }
 
     pub(super) fn make_paths_absolute(&mut self) {
-        let absolute = |text: &str| super::format::absolute(text.as_ref()).display().to_string();
         let path =
             self.image.as_mut().filter(|image| seedlog_image::is_path(image, Path::new(".")));
         let volumes = self.volume.iter_mut().filter(|volume| volume.starts_with('.'));
-        path.into_iter().chain(volumes).for_each(|text| *text = absolute(text));
+        path.into_iter().chain(volumes).for_each(make_absolute);
     }
 
     fn needs_image(&self) -> bool {
@@ -202,7 +202,7 @@ impl ContainerOptions {
     }
 }
 
-impl SearchOptions {
+impl Spec {
     pub(super) fn container_of(&self, process: &str) -> ContainerOptions {
         self.containers.get(process).cloned().unwrap_or_default().over(self.container.clone())
     }
@@ -222,15 +222,15 @@ impl Test {
     /// Returns the options of each process and each setup job that has an image.
     pub(crate) fn containers(&self) -> BTreeMap<String, ContainerOptions> {
         let names = self.processes.iter().map(|process| &process.name);
-        let processes = names.map(|name| (name.clone(), self.options.container_of(name)));
-        let jobs = self.options.setup_jobs.iter();
+        let processes = names.map(|name| (name.clone(), self.spec.container_of(name)));
+        let jobs = self.spec.setup_jobs.iter();
         let all = processes.chain(jobs.map(|job| (job.name.clone(), job.container.clone())));
         all.filter(|(_, options)| options.needs_image()).collect_tree()
     }
 
     /// Returns the time between SIGTERM and SIGKILL, if the user has stated it.
     pub(crate) fn grace_period(&self, process: &str) -> Option<Duration> {
-        parse_grace_period(&self.options.container_of(process).grace_period?).ok()
+        parse_grace_period(&self.spec.container_of(process).grace_period?).ok()
     }
 
     /// Returns the content of the files that are mounted where Compose puts secrets.
@@ -252,7 +252,7 @@ impl Test {
     }
 
     pub(super) fn check_containers(&self) -> Result<(), InvalidContainer> {
-        let SearchOptions { container, containers, setup_jobs, .. } = &self.options;
+        let Spec { container, containers, setup_jobs, .. } = &self.spec;
         for options in containers.values().chain([container]) {
             options.grace_period.as_deref().map(parse_grace_period).transpose()?;
         }

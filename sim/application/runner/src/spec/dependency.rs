@@ -253,7 +253,7 @@ impl Spec {
 impl Test {
     /// Combines `--http-failure` with the routes that have the key `failure`.
     pub(super) fn add_failing_routes(&mut self) -> Result<(), SpecError> {
-        for given in &self.options.http_failure {
+        for given in &self.spec.http_failure {
             let (request, failure) = given.split_once('=').unwrap_or((given, BULK_FAILURE));
             let route = Route {
                 request: request.trim().into(),

@@ -9,7 +9,7 @@ use seedlog::config::{is_misspelled, suggestion};
 use seedlog_cluster::scenario::text::decoded;
 
 use super::error::SpecError;
-use super::{SearchOptions, Spec, stores};
+use super::{Spec, stores};
 use crate::secrets::Variables;
 use crate::shell::{PLACEHOLDERS, placeholder};
 
@@ -54,22 +54,16 @@ fn relative_path(target: &str) -> Result<PathBuf, SpecError> {
 }
 
 /// Fails if a line has a misspelled placeholder, or refers to a variable that is not set.
-fn check_placeholders(
-    spec: &Spec,
-    options: &SearchOptions,
-    line: &str,
-    in_files: &Variables,
-) -> Result<(), SpecError> {
+fn check_placeholders(spec: &Spec, line: &str, in_files: &Variables) -> Result<(), SpecError> {
     // Short names are too close to the words that a file may use for other purposes.
     let long = ["bootstrap", "registry", "http-port", "broker-host", "broker-port"];
-    let chosen = stores::chosen(spec, options);
+    let chosen = stores::chosen(spec);
     for name in line.match_indices('{').filter_map(|(at, _)| placeholder(line, at)) {
         if let Some(variable) = name.strip_prefix("env:") {
             if std::env::var(variable).is_err() && !in_files.contains_key(variable) {
                 return Err(SpecError::UnsetVariable { variable: variable.into() });
             }
-        } else if PLACEHOLDERS.contains(&name)
-            || stores::placeholders(spec, options).contains(&name.into())
+        } else if PLACEHOLDERS.contains(&name) || stores::placeholders(spec).contains(&name.into())
         {
             continue;
         } else if let Some(store) =
@@ -85,17 +79,13 @@ fn check_placeholders(
     Ok(())
 }
 
-pub fn check_variables(
-    spec: &Spec,
-    options: &SearchOptions,
-    in_files: &Variables,
-) -> Result<(), SpecError> {
+pub fn check_variables(spec: &Spec, in_files: &Variables) -> Result<(), SpecError> {
     let of_processes = spec.process.iter().flat_map(|process| &process.env);
-    let of_jobs = options.setup_jobs.iter().flat_map(|job| &job.env);
+    let of_jobs = spec.setup_jobs.iter().flat_map(|job| &job.env);
     for assignment in spec.env.iter().chain(of_processes).chain(of_jobs) {
         match assignment.split_once('=') {
             Some((name, value)) if !name.is_empty() && !assignment.contains('\0') => {
-                check_placeholders(spec, options, value, in_files)
+                check_placeholders(spec, value, in_files)
                     .map_err(|error| error.at(format!("env {name:?}")))?;
             }
             Some(_) | None => return Err(SpecError::EnvSyntax),
@@ -104,11 +94,7 @@ pub fn check_variables(
     Ok(())
 }
 
-pub fn read_templates(
-    spec: &Spec,
-    options: &SearchOptions,
-    directory: &Path,
-) -> Result<Vec<ConfigTemplate>, SpecError> {
+pub fn read_templates(spec: &Spec, directory: &Path) -> Result<Vec<ConfigTemplate>, SpecError> {
     let mut all: Vec<ConfigTemplate> = Vec::new();
     for given in &spec.template {
         let TemplateArgument { target, file } = TemplateArgument::parse(given, directory);
@@ -125,7 +111,7 @@ pub fn read_templates(
             .and_then(|text| if text.contains('\0') { Err(1) } else { Ok(text) })
             .map_err(|line| SpecError::TemplateEncoding { file: file.into(), line })?;
         for (number, line) in (1..).zip(text.lines()) {
-            check_placeholders(spec, options, line, &Variables::new())
+            check_placeholders(spec, line, &Variables::new())
                 .map_err(|error| error.at(format!("{file}:{number}")))?;
         }
         let has_extension = EXTENSIONS.iter().any(|it| path.extension() == Some(it.as_ref()));

@@ -42,8 +42,6 @@ pub enum SpecError {
     #[error(transparent)]
     Serialize(#[from] toml::ser::Error),
     #[error(transparent)]
-    Deserialize(#[from] toml::de::Error),
-    #[error(transparent)]
     Address(#[from] AddressError),
     #[error(transparent)]
     Route(#[from] RouteError),
@@ -102,6 +100,8 @@ pub enum SpecError {
     SchemaWithoutTopic,
     #[error("{}: has no [test] table; add one, or name the application after `--`", path.display())]
     NoTestTable { path: PathBuf },
+    #[error("{}:{line}: test is an array; write it as one table, [test]", path.display())]
+    TestArray { path: PathBuf, line: usize },
     #[error("jobs: expected 1 to 64")]
     Jobs,
     #[error("the only bound is 0; to allow it, pass --skip stuck")]

@@ -6,23 +6,17 @@ use std::path::Path;
 
 use serde::Deserialize;
 use toml::Spanned;
-use toml::de::{DeTable, DeValue, Deserializer, Error, ValueDeserializer};
+use toml::de::{DeTable, DeValue, Error, ValueDeserializer};
 
+use super::Spec;
 use super::container::{ContainerOptions, SetupJob};
 use super::error::SpecError;
 use super::keys::keys_of;
 use super::upgrade::{Upgrade, Words};
-use super::{SearchOptions, Spec};
 use crate::claim::Kind;
-
-#[derive(Deserialize)]
-struct Root<T> {
-    test: Option<T>,
-}
 
 pub struct File {
     pub spec: Option<Spec>,
-    pub options: SearchOptions,
     /// The text with empty lines instead of `[test]`, which keeps the line numbers.
     pub scenario: String,
     /// The same without the claims `changed` and `stuck`, which a cluster does not have.
@@ -59,8 +53,9 @@ fn take_claim(path: &Path, scenario: &mut String, kind: Kind) -> Result<Option<u
 }
 
 /// Removes `upgrade` from the tables of the processes, and returns the commands by their names.
-fn take_upgrades(test: &mut DeTable<'_>) -> Result<BTreeMap<String, Words>, Error> {
+fn take_upgrades(test: &mut DeValue<'_>) -> Result<BTreeMap<String, Words>, Error> {
     let mut upgrades = BTreeMap::new();
+    let DeValue::Table(test) = test else { return Ok(upgrades) };
     let Some(DeValue::Array(processes)) = test.get_mut("process").map(Spanned::get_mut) else {
         return Ok(upgrades);
     };
@@ -77,6 +72,9 @@ fn take_upgrades(test: &mut DeTable<'_>) -> Result<BTreeMap<String, Words>, Erro
 
 /// Removes the keys about its image from a table.
 fn take_container(table: &mut Spanned<DeValue<'_>>) -> Result<ContainerOptions, Error> {
+    if !table.get_ref().is_table() {
+        return Ok(ContainerOptions::default());
+    }
     let options = ContainerOptions::deserialize(ValueDeserializer::from(table.clone()))?;
     if let DeValue::Table(table) = table.get_mut() {
         keys_of::<ContainerOptions>().iter().for_each(|key| drop(table.remove(*key)));
@@ -92,13 +90,8 @@ struct Images {
     jobs: Vec<SetupJob>,
 }
 
-fn take_images(root: &mut DeTable<'_>) -> Result<Images, Error> {
-    let mut images = Images::default();
-    let Some(test) = root.get_mut("test") else { return Ok(images) };
-    if !test.get_ref().is_table() {
-        return Ok(images);
-    }
-    images.common = take_container(test)?;
+fn take_images(test: &mut Spanned<DeValue<'_>>) -> Result<Images, Error> {
+    let mut images = Images { common: take_container(test)?, ..Images::default() };
     let DeValue::Table(test) = test.get_mut() else { return Ok(images) };
     if test.get("setup").is_some_and(|setup| setup.get_ref().is_array())
         && let Some(jobs) = test.remove("setup")
@@ -106,7 +99,7 @@ fn take_images(root: &mut DeTable<'_>) -> Result<Images, Error> {
         images.jobs = Vec::deserialize(ValueDeserializer::from(jobs))?;
     }
     if let Some(DeValue::Array(processes)) = test.get_mut("process").map(Spanned::get_mut) {
-        for process in processes.iter_mut().filter(|process| process.get_ref().is_table()) {
+        for process in processes.iter_mut() {
             let options = take_container(process)?;
             let name = process.get_ref().get("name").and_then(|name| name.get_ref().as_str());
             if let Some(name) = name.filter(|_| options != ContainerOptions::default()) {
@@ -124,48 +117,48 @@ pub fn parse(path: &Path, text: &str) -> Result<File, SpecError> {
     let mut cluster = scenario.clone();
     let changed = take_claim(path, &mut cluster, Kind::Changed)?;
     take_claim(path, &mut cluster, Kind::Stuck)?;
-    let images = take_images(root.get_mut()).map_err(describe)?;
-    let mut options: SearchOptions = Root::deserialize(Deserializer::from(root.clone()))
-        .map_err(describe)?
-        .test
-        .unwrap_or_default();
-    options.container = images.common;
-    options.containers.extend(images.by_process);
-    options.setup_jobs = images.jobs;
+    let test = root.get_mut().remove("test");
+    let spec = test.map(|test| parse_test(path, text, test)).transpose()?;
+    Ok(File { spec, scenario, cluster, changed })
+}
+
+fn parse_test(path: &Path, text: &str, mut test: Spanned<DeValue<'_>>) -> Result<Spec, SpecError> {
+    let describe = |error: Error| describe_error(path, text, &error);
+    if test.get_ref().is_array() {
+        // Serde would read its items as the values of the first keys.
+        let line = line_of(text, test.span().start) + 1;
+        return Err(SpecError::TestArray { path: path.into(), line });
+    }
+    let images = take_images(&mut test).map_err(describe)?;
+    let upgrades = take_upgrades(test.get_mut()).map_err(describe)?;
+    let mut spec = Spec::deserialize(ValueDeserializer::from(test.clone())).map_err(describe)?;
+    spec.container = images.common;
+    spec.containers.extend(images.by_process);
+    spec.setup_jobs = images.jobs;
+    if !upgrades.is_empty() {
+        if spec.upgrade.is_some() {
+            return Err(SpecError::UpgradeProcess);
+        }
+        spec.upgrade = Some(Upgrade::ByProcess(upgrades));
+    }
     let places = |key, main_keys: &[&str]| {
-        lines_of_tables(text, root.get_ref(), key, main_keys)
+        lines_of_tables(text, test.get_ref(), key, main_keys)
             .into_iter()
             .map(|line| format!("{}:{line}", path.display()))
     };
-    for (step, place) in options.step.iter_mut().zip(places("step", &["sql"])) {
+    for (step, place) in spec.step.iter_mut().zip(places("step", &["sql"])) {
         step.place = place;
     }
-    for (invariant, place) in options
-        .invariant
-        .iter_mut()
-        .zip(places("invariant", &["never", "never-at-rest", "sometimes"]))
-    {
+    let conditions = ["never", "never-at-rest", "sometimes"];
+    for (invariant, place) in spec.invariant.iter_mut().zip(places("invariant", &conditions)) {
         invariant.place = place;
     }
-    if let Some(DeValue::Table(test)) = root.get_mut().get_mut("test").map(Spanned::get_mut) {
-        for key in keys_of::<SearchOptions>() {
-            test.remove(*key);
-        }
-        let upgrades = take_upgrades(test).map_err(describe)?;
-        if !upgrades.is_empty() {
-            if options.upgrade.is_some() {
-                return Err(SpecError::UpgradeProcess);
-            }
-            options.upgrade = Some(Upgrade::ByProcess(upgrades));
-        }
-    }
-    let spec = Root::deserialize(Deserializer::from(root)).map_err(describe)?.test;
-    Ok(File { spec, options, scenario, cluster, changed })
+    Ok(spec)
 }
 
 /// Returns the line of each table in an array of `[test]`, or that of its main key.
-fn lines_of_tables(text: &str, root: &DeTable<'_>, key: &str, main_keys: &[&str]) -> Vec<usize> {
-    let tables = root.get("test").and_then(|test| test.get_ref().get(key)?.get_ref().as_array());
+fn lines_of_tables(text: &str, test: &DeValue<'_>, key: &str, main_keys: &[&str]) -> Vec<usize> {
+    let tables = test.get(key).and_then(|tables| tables.get_ref().as_array());
     let lines = tables.into_iter().flat_map(|tables| tables.iter()).map(|table| {
         let main = main_keys.iter().find_map(|key| table.get_ref().get(*key));
         line_of(text, main.unwrap_or(table).span().start) + 1

@@ -9,7 +9,7 @@ use seedlog::ids::TopicName;
 use seedlog_isolation::SavedFiles;
 use seedlog_schemas::Registry;
 
-use super::{SearchOptions, Spec, SpecError, Test, add_topic};
+use super::{Spec, SpecError, Test, add_topic};
 
 /// A cluster without any topic would get a default one, which the command may want to create.
 const UNUSED_TOPIC: &str = "seedlog-setup";
@@ -52,7 +52,7 @@ impl Test {
     /// Returns a test with the default inputs, for a cluster that gets none.
     pub(crate) fn without_options() -> Result<Test, SpecError> {
         let spec = Spec { command: vec!["true".into()], ..Spec::default() };
-        Test::validate(None, spec, SearchOptions::default())
+        Test::validate(None, spec)
     }
 
     /// Returns the test with only the topics of its file, so that its command can create others.

@@ -63,8 +63,12 @@ impl TopicFile<'_> {
     }
 }
 
-pub(super) fn absolute(path: &Path) -> PathBuf {
+fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_else(|_| path.into())
+}
+
+pub(super) fn make_absolute(path: &mut String) {
+    *path = absolute(Path::new(path)).display().to_string();
 }
 
 /// Makes the file at the end of an argument absolute.
@@ -143,9 +147,12 @@ impl Spec {
             let file = TemplateArgument::parse(text, Path::new(".")).file;
             *text = with_absolute_file(text, file);
         }
-        for text in sql {
-            *text = absolute(Path::new(text)).display().to_string();
+        let lists = [&mut self.password_file, &mut self.env_file, &mut self.writable];
+        lists.into_iter().flatten().chain(sql).for_each(make_absolute);
+        for store in [&mut self.mysql, &mut self.mongodb, &mut self.redis].into_iter().flatten() {
+            store.make_path_absolute();
         }
+        self.container.make_paths_absolute();
         for text in self.schema.iter_mut().chain(&mut self.key_schema).chain(&mut self.preload) {
             *text = with_absolute_file(text, TopicFile::parse(text).file);
         }

@@ -47,10 +47,10 @@ pub enum InvalidHost {
 impl Test {
     /// Returns the hosts in the order in which they apply: those with a port come first.
     pub(super) fn parse_hosts(&self) -> Result<Vec<Host>, InvalidHost> {
-        if self.options.no_isolation && !self.options.hosts.is_empty() {
+        if self.spec.no_isolation && !self.spec.hosts.is_empty() {
             return Err(InvalidHost::NotIsolated);
         }
-        let hosts = self.options.hosts.iter().map(|given| self.parse_host(given));
+        let hosts = self.spec.hosts.iter().map(|given| self.parse_host(given));
         let mut hosts: Vec<Host> = hosts.collect::<Result<_, _>>()?;
         hosts.compact_sort_by_key(|host| host.port.is_none());
         Ok(hosts)

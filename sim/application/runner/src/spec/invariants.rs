@@ -191,14 +191,14 @@ impl Test {
     }
 
     pub(super) fn add_queries(&mut self) -> Result<(), SpecError> {
-        for table in &self.options.invariant {
+        for table in &self.spec.invariant {
             let query =
                 self.parse_query(table).map_err(|error| SpecError::from(error).at(&table.place))?;
             self.queries.push(query);
         }
         let mut names = BTreeSet::new();
         let is_valid = self
-            .options
+            .spec
             .one_of
             .iter()
             .all(|group| group.len() > 1 && group.iter().all(|name| names.insert(name)));

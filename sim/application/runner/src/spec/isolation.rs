@@ -18,7 +18,7 @@ pub struct Isolation {
 
 impl Isolation {
     pub fn new(test: &Test, method: Method) -> Result<Isolation, SpecError> {
-        let writable = test.options.writable.iter().map(|given| {
+        let writable = test.spec.writable.iter().map(|given| {
             let path = test.directory.join(given);
             path.canonicalize().map_err(|source| SpecError::Writable { path, source })
         });

@@ -46,13 +46,13 @@ impl Test {
             processes: self.processes.iter().map(|process| process.name.to_string()).collect(),
             mocks: mocks.map(|service| service.name.to_string()).collect(),
             container_command: self.container_command(),
-            output_files: self.options.output_file.clone(),
-            accepts_broadcast: self.options.accept.iter().any(|entry| entry.is_broadcast()),
+            output_files: self.spec.output_file.clone(),
+            accepts_broadcast: self.spec.accept.iter().any(|entry| entry.is_broadcast()),
             has_reset: self.spec.reset.is_some(),
             invariants: self.queries.iter().map(|query| query.invariant.clone()).collect(),
             max_recovery: self.max_recovery,
             intent: self.intent.clone(),
-            one_of: self.options.one_of.clone(),
+            one_of: self.spec.one_of.clone(),
             chosen_statuses: self
                 .spec
                 .route
@@ -61,12 +61,12 @@ impl Test {
                 .filter(|status| *status >= 400)
                 .collect_tree(),
             ignored: Ignored {
-                files: self.options.ignore_file.clone(),
-                errors: self.options.ignore_error.clone(),
-                topics: self.options.ignore_topic.clone(),
+                files: self.spec.ignore_file.clone(),
+                errors: self.spec.ignore_error.clone(),
+                topics: self.spec.ignore_topic.clone(),
                 tables: self.spec.ignore_table.clone(),
-                calls: self.options.ignore_call.clone(),
-                processes: self.options.ignore_process.clone(),
+                calls: self.spec.ignore_call.clone(),
+                processes: self.spec.ignore_process.clone(),
                 fields: self.spec.ignore_field.clone(),
             },
         }

@@ -1,6 +1,6 @@
 //! Checks `--liveness`.
 
-use super::SearchOptions;
+use super::Spec;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Liveness {
@@ -22,17 +22,17 @@ pub enum InvalidProbe {
 }
 
 impl Liveness {
-    pub(super) fn parse(options: &SearchOptions) -> Result<Option<Liveness>, InvalidProbe> {
-        let Some(given) = &options.liveness else { return Ok(None) };
+    pub(super) fn parse(spec: &Spec) -> Result<Option<Liveness>, InvalidProbe> {
+        let Some(given) = &spec.liveness else { return Ok(None) };
         let target = given.trim().trim_start_matches("GET ").trim_start();
         let (port, path) = target.split_at(target.find('/').ok_or(InvalidProbe::Syntax)?);
         let port = match port.strip_prefix(':') {
             _ if !path.bytes().all(|byte| byte.is_ascii_graphic()) => Err(InvalidProbe::Syntax),
             None if port.is_empty() => Ok(None),
             None => Err(InvalidProbe::Syntax),
-            Some(_) if options.no_isolation => Err(InvalidProbe::SharedPort),
+            Some(_) if spec.no_isolation => Err(InvalidProbe::SharedPort),
             Some(digits) => digits.parse().map(Some).map_err(|_| InvalidProbe::Syntax),
         };
-        Ok(Some(Liveness { port: port?, path: path.into(), is_isolated: !options.no_isolation }))
+        Ok(Some(Liveness { port: port?, path: path.into(), is_isolated: !spec.no_isolation }))
     }
 }

@@ -71,7 +71,7 @@ pub use self::isolation::Isolation;
 pub use self::liveness::Liveness;
 use self::name::{is_name, name_of};
 use self::options::one_or_many;
-pub use self::options::{Process, SearchOptions, Spec};
+pub use self::options::{Process, Spec};
 pub use self::schema::test_file_schema;
 pub use self::skip::{
     CHAINS, LONG_FAULTS, SkippableNames, cause_hint, known_causes, skippable_names,
@@ -151,7 +151,6 @@ pub struct KafkaOptions {
 #[derive(Clone)]
 pub struct Test {
     pub spec: Spec,
-    pub options: SearchOptions,
     /// The part of the plan to run.
     pub shard: Shard,
     /// What earlier searches have finished.
@@ -237,32 +236,11 @@ fn duration(key: &str, text: Option<&String>, default: u64) -> Result<Duration, 
 }
 
 impl Spec {
-    /// Overrides the `[test]` table of a scenario with these options.
-    fn over(mut self, path: &Path, mut file: Spec) -> Result<Spec, SpecError> {
-        self.make_paths_absolute();
-        if self.common_format().value_options() > 0 {
-            file.value = None;
-            file.input_command = None;
-            file.input_file = None;
-            file.input_records = None;
-        }
-        if file.postgres.is_some() {
-            self.postgres.take_if(|given| given.is_empty());
-        }
-        let directory = path.with_file_name(file.directory.clone().unwrap_or_default());
-        self.directory = Some(directory).filter(|it| !it.as_os_str().is_empty());
-        self.set.splice(..0, file.set.clone());
-        self.env.splice(..0, file.env.clone());
-        let mut merged = toml::Table::try_from(file)?;
-        merged.extend(toml::Table::try_from(self)?);
-        Ok(merged.try_into()?)
-    }
-
-    fn processes(&self, options: &SearchOptions) -> Result<Vec<Process>, SpecError> {
+    fn processes(&self) -> Result<Vec<Process>, SpecError> {
         let Spec { command, instances, .. } = self.clone();
         let mut all = self.process.clone();
         match (command.is_empty(), all.is_empty()) {
-            (_, true) if let Some(image) = &options.container.image => all.push(Process {
+            (_, true) if let Some(image) = &self.container.image => all.push(Process {
                 name: name_of_image(image),
                 command,
                 instances,
@@ -285,7 +263,7 @@ impl Spec {
             if !is_name(name) || self.process.iter().filter(|it| it.name == *name).count() > 1 {
                 return Err(SpecError::ProcessName { name: name.into() });
             } else if process.command.first().is_none_or(|it| it.trim().is_empty())
-                && options.container_of(name).image.is_none()
+                && self.container_of(name).image.is_none()
             {
                 return Err(SpecError::EmptyCommand { name: name.into() });
             } else if !(1..=MAX_INSTANCES).contains(&count) {
@@ -295,6 +273,24 @@ impl Spec {
             }
         }
         Ok(all)
+    }
+
+    /// Returns whether no option says where the inputs go.
+    pub(crate) const fn lacks_inputs(&self) -> bool {
+        self.step.is_empty()
+            && self.input.is_empty()
+            && self.input_http.is_none()
+            && self.send_command.is_none()
+    }
+
+    /// Returns whether no option names a topic, a store, an API or a check for the outputs.
+    pub(crate) fn lacks_outputs(&self) -> bool {
+        self.step.is_empty()
+            && self.output.is_empty()
+            && self.check.is_none()
+            && self.output_file.is_empty()
+            && self.http.is_empty()
+            && stores::chosen(self).is_empty()
     }
 }
 
@@ -326,29 +322,9 @@ struct Topics {
     preloads: Vec<Preload>,
 }
 
-const fn lacks_inputs(spec: &Spec, options: &SearchOptions) -> bool {
-    options.step.is_empty()
-        && spec.input.is_empty()
-        && spec.input_http.is_none()
-        && spec.send_command.is_none()
-}
-
-fn lacks_outputs(spec: &Spec, options: &SearchOptions) -> bool {
-    options.step.is_empty()
-        && spec.output.is_empty()
-        && spec.check.is_none()
-        && options.output_file.is_empty()
-        && spec.http.is_empty()
-        && stores::chosen(spec, options).is_empty()
-}
-
-fn add_topics(
-    setup: &mut Setup,
-    spec: &Spec,
-    options: &SearchOptions,
-) -> Result<Topics, SpecError> {
+fn add_topics(setup: &mut Setup, spec: &Spec) -> Result<Topics, SpecError> {
     let mut topics = Topics::default();
-    for given in &steps::input_topics(spec, &options.step) {
+    for given in &steps::input_topics(spec) {
         let topic = add_topic(setup, given)?;
         if topics.inputs.iter().any(|it| it.name == topic.name) {
             return Err(SpecError::RepeatedInput { name: topic.name });
@@ -370,7 +346,7 @@ fn add_topics(
     }
     let declared = setup.scenario().map_err(SpecError::Cluster)?.topics;
     let known: Vec<&str> = declared.iter().map(|topic| &*topic.name).collect();
-    let are_all_known = !lacks_inputs(spec, options) && !lacks_outputs(spec, options);
+    let are_all_known = !spec.lacks_inputs() && !spec.lacks_outputs();
     if are_all_known && let Some(name) = spec.formatted_topics().find(|name| !known.contains(name))
     {
         let hint = suggestion(name, &known);
@@ -421,23 +397,15 @@ fn add_defaults(setup: &mut Setup, is_replicated: bool) -> Result<(), SpecError>
 }
 
 impl Test {
-    /// Combines the options with a scenario file. The lists in `options` add to those of the file.
+    /// Combines the options of the command line with a scenario file.
     ///
     /// # Errors
     /// Returns a one-line message that names the place and the fix.
-    pub fn with_options(
-        path: Option<&Path>,
-        spec: Spec,
-        options: SearchOptions,
-    ) -> Result<Test, String> {
-        Test::validate(path, spec, options).map_err(|error| error.to_string())
+    pub fn new(path: Option<&Path>, spec: Spec) -> Result<Test, String> {
+        Test::validate(path, spec).map_err(|error| error.to_string())
     }
 
-    fn validate(
-        path: Option<&Path>,
-        mut spec: Spec,
-        mut options: SearchOptions,
-    ) -> Result<Test, SpecError> {
+    fn validate(path: Option<&Path>, mut spec: Spec) -> Result<Test, SpecError> {
         let mut setup = Setup { text: "# A test of an application.\n".into(), ..Setup::default() };
         let mut runs_here = false;
         let mut changed = None;
@@ -447,31 +415,32 @@ impl Test {
             let file = file::parse(path, &text)?;
             if let Some(table) = file.spec {
                 runs_here = table.fault.is_some() && !spec.command.is_empty();
-                spec = spec.over(path, table)?;
-            } else if spec.command.is_empty() && options.container.image.is_none() {
+                spec.merge(path, table);
+                // A replay file cannot have a path that is not UTF-8.
+                toml::to_string(&spec)?;
+            } else if spec.command.is_empty() && spec.container.image.is_none() {
                 return Err(SpecError::NoTestTable { path: path.into() });
             }
-            options.add(file.options);
             setup.file = path.display().to_string();
             setup.text = file.cluster;
             changed = file.changed;
             scenario = file.scenario;
         }
         // In a private network, every port leads to the cluster.
-        spec.port.take_if(|_| !options.no_isolation);
-        let processes = spec.processes(&options)?;
-        options.upgrade.iter().try_for_each(|upgrade| upgrade.check(&processes))?;
+        spec.port.take_if(|_| !spec.no_isolation);
+        let processes = spec.processes()?;
+        spec.upgrade.iter().try_for_each(|upgrade| upgrade.check(&processes))?;
         let claimed = claims::options(&spec)?;
-        stores::check(&spec, &options)?;
+        stores::check(&spec)?;
         let directory = spec.directory.clone().unwrap_or_else(|| ".".into());
-        let files = dotenv::EnvFiles::read(&options.env_file, &directory, options.has_images())?;
+        let files = dotenv::EnvFiles::read(&spec.env_file, &directory, spec.has_images())?;
         let file_variables = without_inherited(files.variables.clone());
-        environment::check_variables(&spec, &options, &file_variables)?;
+        environment::check_variables(&spec, &file_variables)?;
         aim_faults_at(&mut spec, &processes);
         setup.overrides = [claimed.overrides, spec.set.clone()].concat();
         let own_cluster = setup.text.clone();
-        let transport = steps::transport(&spec, &options.step)?;
-        let Topics { inputs, outputs, preloads } = add_topics(&mut setup, &spec, &options)?;
+        let transport = steps::transport(&spec)?;
+        let Topics { inputs, outputs, preloads } = add_topics(&mut setup, &spec)?;
         check_jobs(&spec)?;
         let cluster = setup.scenario().map_err(SpecError::Cluster)?;
         let is_replicated = cluster.cluster.brokers >= 3;
@@ -480,12 +449,7 @@ impl Test {
         let application_directory = if runs_here { ".".into() } else { directory.clone() };
         let budget = budget::Budget::parse(spec.budget.as_ref())?;
         let mut test = Test {
-            secrets: commands::find_secrets(
-                &spec,
-                &options,
-                &application_directory,
-                &file_variables,
-            )?,
+            secrets: commands::find_secrets(&spec, &application_directory, &file_variables)?,
             file_variables,
             all_file_variables: files.variables,
             warnings: files.warnings,
@@ -497,7 +461,7 @@ impl Test {
             failing_routes: Vec::new(),
             sequences: Vec::new(),
             queries: Vec::new(),
-            templates: environment::read_templates(&spec, &options, &directory)?,
+            templates: environment::read_templates(&spec, &directory)?,
             directory,
             sources: Arc::new(Sources::new(&application_directory)),
             application_directory,
@@ -513,16 +477,15 @@ impl Test {
             start_time: Arc::default(),
             shard: Shard::new(0, 1),
             max_recovery: claimed.recovery,
-            claims: claims::combine(&cluster.claims, claimed.changed.or(changed), &options.skip)?,
-            classes: classes::parse(&options.faults, &options.skip)?,
-            intent: intent::parse(&spec, &options, !cluster.claims.is_empty())?,
+            claims: claims::combine(&cluster.claims, claimed.changed.or(changed), &spec.skip)?,
+            classes: classes::parse(&spec.faults, &spec.skip)?,
+            intent: intent::parse(&spec, !cluster.claims.is_empty())?,
             totals: Totals::Unexamined,
-            liveness: Liveness::parse(&options)?,
-            setup_timeout: duration("setup-timeout", options.setup_timeout.as_ref(), 600)?,
+            liveness: Liveness::parse(&spec)?,
+            setup_timeout: duration("setup-timeout", spec.setup_timeout.as_ref(), 600)?,
             own_cluster,
             fixtures: Arc::default(),
             sends_one_of_each: false,
-            options,
             budget: budget.time,
             extent: budget.extent,
             has_time_limit: budget.is_time_given,
@@ -543,13 +506,13 @@ impl Test {
 
     /// Checks and adds the parts that depend on the others.
     fn complete(&mut self) -> Result<(), SpecError> {
-        let skips_stuck = self.options.skip.iter().any(|name| name == Kind::Stuck.key());
+        let skips_stuck = self.spec.skip.iter().any(|name| name == Kind::Stuck.key());
         if self.max_recovery.is_some() && skips_stuck {
             return Err(SpecError::RecoveryWithoutStuck);
-        } else if self.options.no_isolation && self.options.has_images() {
+        } else if self.spec.no_isolation && self.spec.has_images() {
             return Err(SpecError::ImageWithoutIsolation);
         }
-        for (number, entry) in (1..).zip(&self.options.accept) {
+        for (number, entry) in (1..).zip(&self.spec.accept) {
             entry.check().map_err(|error| SpecError::from(error).at(format!("accept {number}")))?;
         }
         self.check_containers()?;
@@ -566,19 +529,8 @@ impl Test {
     pub(crate) fn digest(&self) -> u64 {
         let spec =
             Spec { budget: None, jobs: None, port: None, directory: None, ..self.spec.clone() };
-        let options = SearchOptions { keep_going: false, reruns: None, ..self.options.clone() };
-        let all = serde_json::json!([env!("CARGO_PKG_VERSION"), self.scenario, spec, options]);
+        let all = serde_json::json!([env!("CARGO_PKG_VERSION"), self.scenario, spec]);
         std::hash::BuildHasher::hash_one(&rustc_hash::FxBuildHasher, self.redact(&all.to_string()))
-    }
-
-    /// Returns whether no option says where the inputs go.
-    pub(crate) const fn lacks_inputs(&self) -> bool {
-        lacks_inputs(&self.spec, &self.options)
-    }
-
-    /// Returns whether no option names a topic, a store, an API or a check for the outputs.
-    pub(crate) fn lacks_outputs(&self) -> bool {
-        lacks_outputs(&self.spec, &self.options)
     }
 
     /// Returns the test with these values of `--input` and `--output`, also in its replay files.
@@ -590,8 +542,7 @@ impl Test {
         let mut test = self.clone();
         test.spec.input = input;
         test.spec.output = output;
-        let Topics { inputs, outputs, preloads } =
-            add_topics(&mut test.setup, &test.spec, &test.options)?;
+        let Topics { inputs, outputs, preloads } = add_topics(&mut test.setup, &test.spec)?;
         Ok(Test { inputs, outputs, preloads, ..test })
     }
 
@@ -633,7 +584,7 @@ impl Test {
 
     /// Returns whether the user has chosen the classes of faults.
     pub(crate) const fn names_classes(&self) -> bool {
-        !self.options.faults.is_empty()
+        !self.spec.faults.is_empty()
     }
 
     /// Returns whether the user has left the number of partitions of every topic to the test.
@@ -683,7 +634,7 @@ impl Test {
 
     /// Returns whether outputs are read with `--check` or from files.
     pub(crate) const fn has_sink(&self) -> bool {
-        self.spec.check.is_some() || !self.options.output_file.is_empty()
+        self.spec.check.is_some() || !self.spec.output_file.is_empty()
     }
 
     /// Returns a line for each value of `--env-file` that may not be the intended one.
@@ -707,14 +658,14 @@ impl Test {
     }
 
     pub(crate) const fn is_isolated(&self) -> bool {
-        !self.options.no_isolation
+        !self.spec.no_isolation
     }
 
     /// Returns whether the options let a trial leave data for others.
     pub(crate) fn has_common_places(&self) -> bool {
         let mut services = self.services.iter();
-        self.options.no_isolation
-            || !self.options.writable.is_empty()
+        self.spec.no_isolation
+            || !self.spec.writable.is_empty()
             || self.direct_addresses().next().is_some()
             || services.any(|service| !matches!(service.backend, Backend::Stub))
     }

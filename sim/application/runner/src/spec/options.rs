@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU8;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use schemars::JsonSchema;
@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::container::{ContainerOptions, SetupJob};
 use super::invariants::InvariantTable;
+use super::merge::{append, merge_container, merge_fields, prepend, replace, replace_store};
 use super::steps::StepTable;
 use super::upgrade::Upgrade;
 use super::{Accepted, Format, Framing, Route, StoreOption};
@@ -28,8 +29,9 @@ outages      Kafka, a database or an API is down for up to minutes
 bad-records  malformed, empty, null and very large records
 operations   added partitions, expired offsets, retention, unusual producers";
 
+/// The options of a test. A replay file has those that affect the verdict of a trial.
 #[derive(Args, Clone, Debug, Default, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
 pub struct Spec {
     /// The command that starts the application. A single argument with spaces is run by `sh`.
     #[arg(last = true)]
@@ -204,31 +206,6 @@ pub struct Spec {
     /// The faults that `--replay` injects.
     #[arg(skip)]
     pub fault: Option<Vec<Fault>>,
-}
-
-/// One process of a pipeline.
-#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-#[schemars(rename = "test.process")]
-pub struct Process {
-    /// What reports and faults call it.
-    pub name: String,
-    /// The command that starts it.
-    #[serde(default, deserialize_with = "one_or_many")]
-    pub command: Vec<String>,
-    /// The number of its instances.
-    pub instances: Option<u32>,
-    /// Its own environment variables, as `NAME=TEMPLATE`.
-    #[serde(default, deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
-    pub env: Vec<String>,
-}
-
-/// The further stores, and the options of a search. They are also keys of `[test]`. A replay file
-/// has those that affect the verdict of a trial.
-#[derive(Args, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(default, rename_all = "kebab-case", expecting = "a table")]
-#[non_exhaustive]
-pub struct SearchOptions {
     /// It has no effect, because every test is isolated.
     #[arg(long, hide = true)]
     #[serde(skip_serializing)]
@@ -246,7 +223,7 @@ pub struct SearchOptions {
     /// The command that starts the next version of the application. Deploys then also go to that
     /// version and back.
     #[arg(long, value_name = "COMMAND")]
-    pub(crate) upgrade: Option<Upgrade>,
+    pub upgrade: Option<Upgrade>,
     /// A probe such as 'GET /health'. An instance that has passed it is restarted after three
     /// failures, 10 s apart. 'GET :9000/health' names a port.
     #[arg(long, value_name = "ROUTE")]
@@ -389,7 +366,7 @@ pub struct SearchOptions {
     #[arg(skip)]
     pub start_time: Option<u32>,
     #[arg(skip)]
-    pub(crate) trial: Option<super::trial::RecordedTrial>,
+    pub trial: Option<super::trial::RecordedTrial>,
     /// With --replay, run only the recorded trial, and say where it differs if it does.
     #[arg(long)]
     #[serde(skip_serializing)]
@@ -402,23 +379,23 @@ pub struct SearchOptions {
     /// The groups of outputs of which an input must have exactly one.
     #[arg(skip)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) one_of: Vec<Vec<String>>,
+    pub one_of: Vec<Vec<String>>,
     #[arg(skip)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) step: Vec<StepTable>,
+    pub step: Vec<StepTable>,
     #[arg(skip)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) invariant: Vec<InvariantTable>,
+    pub invariant: Vec<InvariantTable>,
     #[arg(skip)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) accept: Vec<Accepted>,
+    pub accept: Vec<Accepted>,
     #[command(flatten)]
     #[serde(flatten, skip_deserializing)]
     pub container: ContainerOptions,
     /// The same options from the table of each process. A replay file has them under this key.
     #[arg(skip)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) containers: BTreeMap<String, ContainerOptions>,
+    pub containers: BTreeMap<String, ContainerOptions>,
     /// `setup` has either these or a command.
     #[arg(skip)]
     #[serde(
@@ -426,7 +403,66 @@ pub struct SearchOptions {
         skip_deserializing,
         skip_serializing_if = "Vec::is_empty"
     )]
-    pub(crate) setup_jobs: Vec<SetupJob>,
+    pub setup_jobs: Vec<SetupJob>,
+}
+
+impl Spec {
+    /// Combines the options of the command line with the `[test]` table of the file at `path`.
+    pub(super) fn merge(&mut self, path: &Path, mut file: Spec) {
+        self.make_paths_absolute();
+        if self.common_format().value_options() > 0 {
+            // These four exclude each other.
+            file.value = None;
+            file.input_command = None;
+            file.input_file = None;
+            file.input_records = None;
+        }
+        if self.setup.is_some() {
+            file.setup_jobs.clear();
+        }
+        if file.postgres.is_some() {
+            self.postgres.take_if(|given| given.is_empty());
+        }
+        let directory = path.with_file_name(file.directory.clone().unwrap_or_default());
+        self.directory = Some(directory).filter(|directory| !directory.as_os_str().is_empty());
+        merge_fields!(self, file,
+            replace: [
+                allow_remote, allow_repeated_inputs, budget, check, claim, clock, command,
+                containers, count, directory, exact, fault, faults, filtered, framing, header,
+                http, idempotency_header, idle, ignore_field, ignore_table, input, input_command,
+                input_file, input_http, input_records, instances, isolate, jobs, keep_going, key,
+                key_schema, liveness, no_isolation, output, plain_start, port, postgres, preload,
+                process, reruns, reset, route, s3, schedule_seed, schema, scram_password, seed,
+                send_command, setup, setup_jobs, setup_timeout, start_time, tcp, template,
+                time_step, token_field, topic, trial, upgrade, value
+            ],
+            append: [
+                accept, allow_duplicates, allow_filtered, diverted, env, env_file,
+                identical_outputs, ignore_call, ignore_error, ignore_file, ignore_process,
+                ignore_topic, invariant, one_of, output_file, set, skip, step, writable
+            ],
+            prepend: [hosts, http_failure, password_file],
+            replace_store: [mongodb, mysql, redis],
+            merge_container: [container]
+        );
+    }
+}
+
+/// One process of a pipeline.
+#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "test.process")]
+pub struct Process {
+    /// What reports and faults call it.
+    pub name: String,
+    /// The command that starts it.
+    #[serde(default, deserialize_with = "one_or_many")]
+    pub command: Vec<String>,
+    /// The number of its instances.
+    pub instances: Option<u32>,
+    /// Its own environment variables, as `NAME=TEMPLATE`.
+    #[serde(default, deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub env: Vec<String>,
 }
 
 /// Reads a string, a list of strings, or a table as a list of `NAME=VALUE`.

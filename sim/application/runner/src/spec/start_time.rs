@@ -68,9 +68,9 @@ impl Test {
     }
 
     fn choose_start_time(&self, now: u64) -> u64 {
-        let is_plain_replay = self.options.trial.is_some() && !self.options.exact;
+        let is_plain_replay = self.spec.trial.is_some() && !self.spec.exact;
         let next_minute = (now + 1).next_multiple_of(MINUTE);
-        match self.options.start_time {
+        match self.spec.start_time {
             Some(_) if is_plain_replay && self.has_current_data(now) => next_minute,
             Some(given) => given.into(),
             None if self.has_current_data(now) => next_minute,
@@ -92,9 +92,9 @@ impl Test {
                 || files.any(|file| file_has(file, &is_recent))
         };
         let mut steps = self.sequences.iter().flat_map(|sequence| &sequence.steps);
-        let stores = stores::chosen(&self.spec, &self.options);
+        let stores = stores::chosen(&self.spec);
         let mut store_files = stores.iter().filter_map(|store| store.source.map(Path::new));
-        self.options.has_setup()
+        self.spec.has_setup()
             || steps.any(|step| step.generator.is_some() || is_current(&step.format))
             || self.origins().iter().any(|name| is_current(&self.spec.format_of_input(name)))
             || self.preloads.iter().any(|preload| file_has(&preload.file, &is_recent))

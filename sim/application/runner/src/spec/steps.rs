@@ -205,7 +205,8 @@ impl StepTable {
 }
 
 /// Checks what needs no topic and no store, and returns the transport that the start depends on.
-pub fn transport(spec: &Spec, steps: &[StepTable]) -> Result<Transport, SpecError> {
+pub fn transport(spec: &Spec) -> Result<Transport, SpecError> {
+    let steps = &spec.step;
     if steps.is_empty() {
         return Transport::of(spec);
     }
@@ -240,7 +241,8 @@ pub fn transport(spec: &Spec, steps: &[StepTable]) -> Result<Transport, SpecErro
 }
 
 /// Returns each input topic once, as `--input` takes it. By default, each copy has a partition.
-pub fn input_topics(spec: &Spec, steps: &[StepTable]) -> Vec<String> {
+pub fn input_topics(spec: &Spec) -> Vec<String> {
+    let steps = &spec.step;
     if steps.is_empty() {
         return spec.input.clone();
     }
@@ -286,7 +288,7 @@ impl Test {
             (_, Some(topic)) => topic.split(':').next().unwrap_or(topic).into(),
             (_, None) => label.as_str().into(),
         };
-        let known = super::stores::placeholders(&self.spec, &self.options);
+        let known = super::stores::placeholders(&self.spec);
         let is_taken = |name: &String| {
             VARIABLES.contains(&&**name) || PLACEHOLDERS.contains(&&**name) || known.contains(name)
         };
@@ -343,7 +345,7 @@ impl Test {
 
     pub(super) fn add_sequences(&mut self) -> Result<(), SpecError> {
         let mut by_name: BTreeMap<Option<&String>, Vec<&StepTable>> = BTreeMap::new();
-        for table in &self.options.step {
+        for table in &self.spec.step {
             by_name.entry(table.sequence.as_ref()).or_default().push(table);
         }
         let mut end = 0;
@@ -371,11 +373,11 @@ impl Test {
 
     /// Returns whether a step sends its request to a process by name.
     pub(crate) fn is_named_server(&self, process: &str) -> bool {
-        self.options.step.iter().any(|step| step.process.as_deref() == Some(process))
+        self.spec.step.iter().any(|step| step.process.as_deref() == Some(process))
     }
 
     pub(crate) const fn has_steps(&self) -> bool {
-        !self.options.step.is_empty()
+        !self.spec.step.is_empty()
     }
 
     /// Returns what a history knows of the steps before any has run.

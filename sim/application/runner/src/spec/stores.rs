@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use seedlog_stores::{MONGODB, MYSQL, POSTGRES, Product, REDIS, S3};
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{SearchOptions, Spec, Test, is_url};
+use super::format::make_absolute;
+use super::{Spec, Test, is_url};
 
 /// The value of an option such as `--redis [FILE]`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -27,15 +28,12 @@ impl StoreOption {
         if let StoreOption::File(file) = self { Some(file) } else { None }
     }
 
-    /// Combines an option with the key of a scenario. Without a file, it keeps that of the key.
-    pub(super) fn over(given: Option<Self>, key: Option<Self>) -> Option<Self> {
-        match given {
-            Some(Self::File(file)) if !file.starts_with('{') && !is_address(&file) => {
-                let path = std::path::absolute(&file).map(|path| path.display().to_string());
-                Some(Self::File(path.unwrap_or(file)))
-            }
-            Some(Self::Enabled(true)) if matches!(key, Some(Self::File(_))) => key,
-            given => given.or(key),
+    pub(super) fn make_path_absolute(&mut self) {
+        if let StoreOption::File(file) = self
+            && !file.starts_with('{')
+            && !is_address(file)
+        {
+            make_absolute(file);
         }
     }
 }
@@ -81,30 +79,30 @@ fn is_address(text: &str) -> bool {
 }
 
 /// Returns the stores that some options ask for.
-pub fn chosen<'a>(spec: &'a Spec, options: &'a SearchOptions) -> Vec<StoreChoice<'a>> {
+pub fn chosen(spec: &Spec) -> Vec<StoreChoice<'_>> {
     let mut all = Vec::new();
     if let Some(given) = spec.postgres.as_deref() {
         all.push(StoreChoice { product: &POSTGRES, source: (!given.is_empty()).then_some(given) });
     }
-    let values = [&options.mysql, &options.mongodb, &options.redis];
+    let values = [&spec.mysql, &spec.mongodb, &spec.redis];
     for (product, value) in [&MYSQL, &MONGODB, &REDIS].into_iter().zip(values) {
         if let Some(value) = value.as_ref().filter(|value| **value != StoreOption::Enabled(false)) {
             all.push(StoreChoice { product, source: value.file() });
         }
     }
-    all.extend(options.s3.then_some(StoreChoice { product: &S3, source: None }));
+    all.extend(spec.s3.then_some(StoreChoice { product: &S3, source: None }));
     all
 }
 
-pub fn check(spec: &Spec, options: &SearchOptions) -> Result<(), InvalidStore> {
-    if options.has_setup() && spec.postgres.as_deref().is_some_and(is_url) {
+pub fn check(spec: &Spec) -> Result<(), InvalidStore> {
+    if spec.has_setup() && spec.postgres.as_deref().is_some_and(is_url) {
         return Err(InvalidStore::SetupOnExistingServer);
-    } else if !options.output_file.iter().all(|path| path.starts_with("{dir}/")) {
+    } else if !spec.output_file.iter().all(|path| path.starts_with("{dir}/")) {
         return Err(InvalidStore::SharedFile);
-    } else if !options.output_file.is_empty() && spec.check.is_some() {
+    } else if !spec.output_file.is_empty() && spec.check.is_some() {
         return Err(InvalidStore::FileAndCheck);
     }
-    for StoreChoice { product, source } in chosen(spec, options) {
+    for StoreChoice { product, source } in chosen(spec) {
         if *product != POSTGRES && source.is_some_and(is_address) {
             return Err(InvalidStore::Address(product.option));
         }
@@ -118,9 +116,9 @@ pub fn check(spec: &Spec, options: &SearchOptions) -> Result<(), InvalidStore> {
 }
 
 /// Returns the placeholders of the stores and the services.
-pub fn placeholders(spec: &Spec, options: &SearchOptions) -> Vec<String> {
+pub fn placeholders(spec: &Spec) -> Vec<String> {
     let mut all = Vec::new();
-    for store in chosen(spec, options) {
+    for store in chosen(spec) {
         all.extend(store.product.placeholders.iter().map(ToString::to_string));
     }
     for name in spec.service_names() {
@@ -129,7 +127,7 @@ pub fn placeholders(spec: &Spec, options: &SearchOptions) -> Vec<String> {
     all
 }
 
-impl SearchOptions {
+impl Spec {
     /// Removes a scenario that was parsed as the optional file of a store, as in `--redis a.toml`.
     pub fn take_scenario(&mut self) -> Option<PathBuf> {
         for value in [&mut self.mysql, &mut self.mongodb, &mut self.redis].into_iter().flatten() {
@@ -139,13 +137,14 @@ impl SearchOptions {
                 return Some(path);
             }
         }
-        None
+        let file = self.postgres.as_mut().filter(|given| given.ends_with(".toml"))?;
+        Some(std::mem::take(file).into())
     }
 }
 
 impl Test {
     pub(crate) fn stores(&self) -> Vec<StoreChoice<'_>> {
-        chosen(&self.spec, &self.options)
+        chosen(&self.spec)
     }
 
     pub(crate) fn products(&self) -> impl DoubleEndedIterator<Item = &'static Product> + Clone {

@@ -1,5 +1,5 @@
 use super::name::name_of;
-use super::{RecordedTrial, SearchOptions, Spec, StoreOption, Test};
+use super::{RecordedTrial, Spec, StoreOption, Test};
 use crate::clock::ClockKind;
 use crate::fault::Class;
 use crate::process::Workspace;
@@ -12,14 +12,14 @@ pub fn spec() -> Spec {
 }
 
 pub fn test_of(spec: Spec) -> Result<Test, String> {
-    Test::with_options(None, spec, SearchOptions::default())
+    Test::new(None, spec)
 }
 
 pub fn read(text: &str, spec: Spec) -> Result<Test, String> {
     let workspace = Workspace::new(|| false).unwrap();
     let path = workspace.directory.join("a.toml");
     std::fs::write(&path, text).unwrap();
-    Test::with_options(Some(&path), spec, SearchOptions::default())
+    Test::new(Some(&path), spec)
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn the_test_table_is_split_off_in_any_syntax() {
 #[test]
 fn search_options_are_read_but_not_replayed() {
     let test = read("# A.\n[test]\nkeep-going = true\nskip = 'pause'\n", spec()).unwrap();
-    assert!(test.options.keep_going && test.options.skip == ["pause"]);
+    assert!(test.spec.keep_going && test.spec.skip == ["pause"]);
     assert!(!test.replay_file(&[], None).contains("pause"));
     for line in ["keep-going = 1", "keep-gong = true", "count = 'a'"] {
         let error = read(&format!("# A.\n[test]\n{line}\n"), spec()).unwrap_err();
@@ -178,8 +178,12 @@ fn waivers_are_checked_and_replayed() {
                 ignore-call = ['payments  POST /a,b', 'postgres CALL refresh']\n\
                 [[test.route]]\nrequest = 'GET /'";
     let test = with(keys).unwrap();
-    assert_eq!(test.options.ignore_call, ["payments POST /a,b", "PostgreSQL CALL refresh"]);
-    assert_eq!(read(&test.replay_file(&[], None), Spec::default()).unwrap().options, test.options);
+    assert_eq!(test.spec.ignore_call, ["payments POST /a,b", "PostgreSQL CALL refresh"]);
+    let file = test.replay_file(&[], None);
+    let replay = read(&file, Spec::default()).unwrap();
+    assert_eq!(replay.spec.ignore_call, test.spec.ignore_call);
+    assert!(replay.spec.ignore_topic == ["audit"] && replay.spec.ignore_process == ["true"]);
+    assert_eq!(replay.replay_file(&[], None), file);
     for (keys, expected) in [
         ("ignore-call = 'paymnts GET /'", "payments"),
         ("ignore-call = ' '", "name a dependency"),
@@ -242,10 +246,10 @@ fn a_replay_file_keeps_its_trial_and_does_not_require_the_simulated_clock() {
         let text = format!("# A.\n[test]\nclock = '{clock}'\nskip = ['pause', 'stuck']\n");
         let file = read(&text, spec()).unwrap().replay_file(&[], Some(trial.clone()));
         let replayed = read(&file, Spec::default()).unwrap();
-        assert_eq!(replayed.options.clock, expected);
-        assert_eq!(replayed.options.trial.as_ref(), Some(&trial));
-        assert!(replayed.options.start_time.is_some());
-        assert_eq!(replayed.options.skip, ["stuck"]);
+        assert_eq!(replayed.spec.clock, expected);
+        assert_eq!(replayed.spec.trial.as_ref(), Some(&trial));
+        assert!(replayed.spec.start_time.is_some());
+        assert_eq!(replayed.spec.skip, ["stuck"]);
         assert_eq!(replayed.claims.len(), 1);
     }
 }
@@ -266,10 +270,35 @@ fn faults_chooses_classes() {
 }
 
 #[test]
-fn the_classes_of_the_command_line_replace_those_of_a_file() {
-    let mut options = SearchOptions { faults: vec!["load".into()], ..SearchOptions::default() };
-    options.add(SearchOptions { faults: vec!["all".into()], ..SearchOptions::default() });
-    assert_eq!(options.faults, ["load"]);
+fn each_option_of_the_command_line_replaces_or_extends_that_of_a_file() {
+    let table = |text: &str| toml::from_str::<Spec>(text).unwrap();
+    let file = "faults = 'all'\nclaim = 'lost=0'\ninput = 'a'\nenv = 'A=1'\nskip = 'pause'\n\
+                hosts = 'a=kafka'\nredis = 'a.txt'\npostgres = 'a.sql'\ninput-file = 'a'\n\
+                s3 = true";
+    let mut spec = table(
+        "faults = 'load'\ninput = 'b'\nenv = 'A=2'\nskip = 'kill'\nhosts = 'a=ignore'\n\
+         redis = true\npostgres = true\nvalue = 'b'\nenv-file = 'b.env'",
+    );
+    spec.merge("tests/a.toml".as_ref(), table(file));
+    assert!(spec.faults == ["load"] && spec.input == ["b"]);
+    assert!(spec.claim == ["lost=0"] && spec.s3);
+    assert!(spec.env == ["A=1", "A=2"] && spec.skip == ["pause", "kill"]);
+    assert_eq!(spec.hosts, ["a=ignore", "a=kafka"]);
+    assert_eq!(spec.redis, Some(StoreOption::File("a.txt".into())));
+    assert_eq!(spec.postgres.as_deref(), Some("a.sql"));
+    assert!(spec.value.is_some() && spec.input_file.is_none());
+    assert!(spec.env_file[0].starts_with('/') && spec.directory == Some("tests".into()));
+}
+
+#[test]
+fn the_test_table_must_be_a_table() {
+    for (text, expected) in [
+        ("test = 1", "a.toml:2: invalid type: integer `1`, expected a table"),
+        ("[[test]]\ncommand = 'a'", "a.toml:2: test is an array"),
+    ] {
+        let error = read(&format!("# A.\n{text}\n"), spec()).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
 }
 
 #[test]
@@ -279,7 +308,9 @@ fn a_replay_file_keeps_the_stores_and_the_failure_responses() {
     let test = read(text, spec()).unwrap();
     let file = test.replay_file(&[], None);
     let replay = read(&file, Spec::default()).unwrap();
-    assert_eq!(replay.options, test.options);
+    assert_eq!(replay.spec.http_failure, test.spec.http_failure);
+    assert_eq!(replay.stores()[0].source, Some("a.sql"));
+    assert_eq!(replay.replay_file(&[], None), file);
     assert_eq!(Vec::from_iter(replay.products().map(|product| product.name)), ["MySQL", "Redis"]);
     assert!(!replay.is_shared());
 }
@@ -287,9 +318,9 @@ fn a_replay_file_keeps_the_stores_and_the_failure_responses() {
 #[test]
 fn a_scenario_is_not_the_file_of_a_store() {
     let redis = Some(StoreOption::File("test.toml".into()));
-    let mut options = SearchOptions { redis, ..SearchOptions::default() };
-    assert_eq!(options.take_scenario(), Some("test.toml".into()));
-    assert_eq!(options.redis, Some(StoreOption::Enabled(true)));
+    let mut spec = Spec { redis, ..Spec::default() };
+    assert_eq!(spec.take_scenario(), Some("test.toml".into()));
+    assert_eq!(spec.redis, Some(StoreOption::Enabled(true)));
 }
 
 #[test]

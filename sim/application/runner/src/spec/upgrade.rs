@@ -66,6 +66,6 @@ impl Upgrade {
 impl Test {
     /// Returns the command that starts the next version of a process.
     pub(crate) fn upgrade_of(&self, process: &str) -> Option<&[String]> {
-        self.options.upgrade.as_ref()?.command_of(process)
+        self.spec.upgrade.as_ref()?.command_of(process)
     }
 }

@@ -25,25 +25,25 @@ fn is_address(call: &str) -> bool {
 impl Test {
     /// Returns the addresses and the sockets of `--ignore-call`.
     pub(crate) fn direct_addresses(&self) -> impl Iterator<Item = &String> {
-        self.options.ignore_call.iter().filter(|call| is_address(call))
+        self.spec.ignore_call.iter().filter(|call| is_address(call))
     }
 
     /// Checks the names, and writes each call with single spaces and its dependency's exact name.
     pub(super) fn check_waivers(&mut self) -> Result<(), SpecError> {
-        for topic in &self.options.ignore_topic {
+        for topic in &self.spec.ignore_topic {
             let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
             if topic.is_empty() || !topic.bytes().all(is_legal) {
                 return Err(SpecError::IgnoredTopic { topic: topic.into() });
             }
         }
         let processes: Vec<&str> = self.processes.iter().map(|process| &*process.name).collect();
-        for name in &self.options.ignore_process {
+        for name in &self.spec.ignore_process {
             check_name("ignore-process", "process", name, &processes)?;
         }
         let mut known: Vec<&str> = self.services.iter().map(|service| &*service.name).collect();
         let products = Vec::from_iter(self.products());
         known.extend(products.iter().map(|product| product.name));
-        for call in &mut self.options.ignore_call {
+        for call in &mut self.spec.ignore_call {
             if is_address(call) {
                 continue;
             }

@@ -193,7 +193,7 @@ impl Fork<'_> {
         shared.uses_host.store(settings.uses_host_network, Ordering::Relaxed);
         let mut test = test.clone();
         // Its key then comes from the seed. The setup may have stored the certificate of the test.
-        if !settings.uses_host_network && !test.options.has_setup() && test.tls.is_used() {
+        if !settings.uses_host_network && !test.spec.has_setup() && test.tls.is_used() {
             test.tls = Tls::default();
             test.tls.set_used();
         }

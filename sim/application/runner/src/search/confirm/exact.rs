@@ -18,7 +18,7 @@ impl Search<'_> {
     /// Returns whether one rerun with an equal digest confirms a failure.
     pub(super) fn confirms_exactly(&self) -> bool {
         self.context.clock.is_simulated()
-            && self.context.test.options.reruns.is_none()
+            && self.context.test.spec.reruns.is_none()
             && lock(&self.monitor.times).disturbances.is_empty()
     }
 
@@ -127,7 +127,7 @@ impl Search<'_> {
         baseline: &Baseline,
         faults: &[Fault],
     ) -> Result<Option<Finished>, SearchError> {
-        let recorded = self.context.test.options.trial.as_ref();
+        let recorded = self.context.test.spec.trial.as_ref();
         let Some(recorded) = recorded.filter(|_| self.context.clock.is_simulated()) else {
             return Ok(None);
         };
@@ -152,7 +152,7 @@ impl Search<'_> {
 
     /// Returns whether a trial is the recorded one. With `--exact`, the report also says that.
     pub(in crate::search) fn compare_with_record(&self, trial: &Finished) -> bool {
-        let options = &self.context.test.options;
+        let options = &self.context.test.spec;
         let Some(recorded) = &options.trial else { return false };
         let is_same = trial.observations.clock.digest == Some(recorded.digest);
         lock(&self.monitor.times).comparison = options.exact.then(|| {

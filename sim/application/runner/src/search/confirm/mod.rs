@@ -162,15 +162,15 @@ impl Attempt {
 
 impl Search<'_> {
     fn reruns(&self) -> usize {
-        self.context.test.options.reruns.map_or(RERUNS, |count| count.get().into())
+        self.context.test.spec.reruns.map_or(RERUNS, |count| count.get().into())
     }
 
     /// Returns the conditions of the rerun with some index.
     fn conditions(&self, index: usize) -> Conditions {
         let test = self.context.test;
-        let test_seed = test.options.schedule_seed.unwrap_or(self.scope().seed);
+        let test_seed = test.spec.schedule_seed.unwrap_or(self.scope().seed);
         // The recorded trial was a rerun too, and a replay needs other seeds.
-        let recorded = test.options.trial.as_ref().map_or(0, |trial| trial.seed);
+        let recorded = test.spec.trial.as_ref().map_or(0, |trial| trial.seed);
         let seed = Seed::of_rerun(test_seed.wrapping_add(recorded.into()), index);
         Conditions { seed: seed.0, is_rerun: true, repeats_loss: test.repeats_loss }
     }
@@ -189,7 +189,7 @@ impl Search<'_> {
     ) -> JudgedTrial<'t> {
         let accounting = Accounting {
             baseline,
-            accepted: &self.context.test.options.accept,
+            accepted: &self.context.test.spec.accept,
             skipped: &self.skipped.causes,
             elapsed: self.started.elapsed(),
         };
@@ -486,7 +486,7 @@ impl Search<'_> {
         finding: &Finding,
     ) -> Result<(), SearchError> {
         if !self.context.clock.is_simulated()
-            || self.context.test.options.clock.is_some()
+            || self.context.test.spec.clock.is_some()
             || !finding.trial.history.has_outside_server
             || has_long(&finding.faults)
         {

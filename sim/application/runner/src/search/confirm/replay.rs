@@ -76,7 +76,7 @@ impl Search<'_> {
             recorded.map(|trial| Series { faults: faults.to_vec(), trials: vec![trial] }),
         );
         let has_failed = all.iter().any(|series| self.violation(baseline, series).is_some());
-        if !has_failed && !self.context.test.options.exact {
+        if !has_failed && !self.context.test.spec.exact {
             // A changed application need not send the requests of that trial.
             all.retain(|series| !self.is_in_vain(baseline, series));
             all.iter_mut().for_each(|series| series.faults = series.trials[0].planned_faults());
@@ -110,7 +110,7 @@ impl Search<'_> {
         // A violation that the user has skipped may well end its trial early.
         let mut unexplained = all.iter().filter(|series| !self.is_tolerated(baseline, series));
         results.undecided.extend(unexplained.find_map(Series::undecided));
-        if self.context.test.options.exact && !is_recorded_trial {
+        if self.context.test.spec.exact && !is_recorded_trial {
             let reason = "the trial differs from the recorded one, and has no failure; to check a \
                           fix, replay without --exact";
             results.undecided.insert(0, Undecided::new(ReasonId::TrialDiffers.with(reason)));
@@ -127,7 +127,7 @@ impl Search<'_> {
     ) -> Result<Option<Finding>, SearchError> {
         let Some(violation) = self.violation(baseline, series) else { return Ok(None) };
         let Series { faults, trials } = series;
-        let options = &self.context.test.options;
+        let options = &self.context.test.spec;
         let mut attempt = if options.exact
             || (is_recorded_trial && options.reruns.is_none())
             || trials.len() >= self.reruns()

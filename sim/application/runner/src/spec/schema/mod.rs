@@ -16,7 +16,7 @@ use schemars::generate::SchemaSettings;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use super::{SearchOptions, Spec};
+use super::Spec;
 
 /// The keys of a scenario, apart from `claims`. The last two are former names.
 const SCENARIO_KEYS: &str = "admin aim app broker client clock cluster conformance consumer \
@@ -83,7 +83,7 @@ impl Table {
 
     /// Adds a key for each option of `sim test` that a file can have.
     fn options(self) -> Table {
-        let command = SearchOptions::augment_args(Spec::augment_args(Command::new("test")));
+        let command = Spec::augment_args(Command::new("test"));
         let options = command.get_arguments().filter(|option| option.get_id() != "no_isolation");
         options.fold(self, |table, option| {
             let name = option.get_id().as_str().replace('_', "-");

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{SCENARIO_KEYS, test_file_schema};
 use crate::spec::keys::keys_of;
-use crate::spec::{ContainerOptions, SearchOptions, Spec, Test, file};
+use crate::spec::{ContainerOptions, Spec, Test, file};
 
 fn keys_in(object: &Value) -> BTreeSet<String> {
     object.as_object().unwrap().keys().cloned().collect()
@@ -19,7 +19,7 @@ fn load(text: &str) -> Result<Test, String> {
         format!("seedlog-schema-{}-{:?}.toml", std::process::id(), std::thread::current().id());
     let path = std::env::temp_dir().join(name);
     std::fs::write(&path, format!("# A claim.\n{text}\n[test]\ncommand = 'true'\n")).unwrap();
-    let test = Test::with_options(Some(&path), Spec::default(), SearchOptions::default());
+    let test = Test::new(Some(&path), Spec::default());
     std::fs::remove_file(path).unwrap();
     test
 }
@@ -34,7 +34,7 @@ fn accepted_claims() -> BTreeSet<String> {
 fn the_tables_that_are_not_derived_have_the_keys_that_the_parser_accepts() {
     let tables = &test_file_schema()["definitions"];
     assert_eq!(keys_in(&tables["claims"]["properties"]), accepted_claims());
-    let keys = [keys_of::<Spec>(), keys_of::<SearchOptions>(), keys_of::<ContainerOptions>()];
+    let keys = [keys_of::<Spec>(), keys_of::<ContainerOptions>()];
     let keys = keys.concat().into_iter().map(String::from).collect();
     assert_eq!(keys_in(&tables["test"]["properties"]), keys);
 }

@@ -167,7 +167,7 @@ fn create_files(context: &Context<'_>, parameters: &Parameters) -> Result<(), Fa
     if let Some(original) = &context.test.fixtures.directory {
         let path = &parameters.directory;
         // A volume is copied with its links, when a container first uses it.
-        let volumes = context.test.options.has_images().then(|| original.join(containers::VOLUMES));
+        let volumes = context.test.spec.has_images().then(|| original.join(containers::VOLUMES));
         let is_included = |entry: &Path| Some(entry) != volumes.as_deref();
         let copied =
             std::fs::remove_dir(path).and_then(|()| copy_tree(original, path, None, &is_included));

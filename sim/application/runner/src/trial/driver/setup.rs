@@ -141,7 +141,7 @@ impl<'a> Driver<'a> {
     }
 
     fn run_setup(&mut self, progress: &dyn Fn(&str)) -> Result<SetupResult, Fatal> {
-        let options = &self.context.test.options;
+        let options = &self.context.test.spec;
         for job in &options.setup_jobs {
             self.start_job(job)?;
             let result = self.await_preparation(&format!("the setup job {}", job.name), progress);
