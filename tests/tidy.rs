@@ -325,7 +325,6 @@ const CYCLIC_IMPORTS: &[Import] = &[
     Import { folder: "sim/simulator/invariants", from: "partition", to: "compaction" },
     Import { folder: "sim/simulator/invariants", from: "partition", to: "transaction" },
     Import { folder: "sim/simulator/conformance", from: "responses", to: "logs" },
-    Import { folder: "sim/application/runner", from: "report", to: "search" },
     Import { folder: "sim/application/runner", from: "spec", to: "recording" },
     Import { folder: "sim/simulator/world", from: "connection", to: "hold" },
 ];

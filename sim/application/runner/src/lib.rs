@@ -3,7 +3,7 @@
 //! `spec` reads the options, and `inputs` builds the records. A `trial` connects the application to
 //! a `cluster`, a `source`, a `sink` and each `dependency`, injects faults, and records a history.
 //! It also runs the `queries` of the invariants, and reads the `files` that the application writes.
-//! `search` runs the trials, and `report` words the results, with the place in the user's `code`.
+//! `search` runs the trials, and `report` words their `results`, with the place in the `code`.
 //! `discovery` chooses the topics from a first run, and `obstacle` says why such a run has failed.
 //! `logged_error` picks the error from a log, and `shell` quotes and fills commands.
 //! The `start_cache` makes the starts of the application cheaper, and `resume` continues a search.
@@ -34,6 +34,7 @@ mod process;
 mod queries;
 mod recording;
 mod report;
+mod results;
 mod resume;
 mod search;
 mod secrets;

@@ -14,8 +14,8 @@ use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::diagnosis::RequestType;
 use crate::history::{Check, Destination};
+use crate::results::Finding;
 use crate::rules::Rule;
-use crate::search::Finding;
 use crate::trial::{End, Finished};
 use crate::undecided::ReasonId;
 

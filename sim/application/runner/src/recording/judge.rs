@@ -3,13 +3,13 @@
 use super::search::{Confirmation, RoundId};
 use super::{Problem, Recording};
 use crate::baseline::Baseline;
+use crate::conclusion::Undecided;
 use crate::coverage::{Example, Status};
 use crate::diagnosis::Cause;
 use crate::fault_free;
 use crate::report::Outcome;
-use crate::search::{
-    Accounting, Finding, Reruns, Results, Skipped, Suspect, Undecided, thread_race,
-};
+use crate::results::{Accounting, Finding, Reruns, Results, Suspect};
+use crate::search::{Skipped, thread_race};
 use crate::trial::{Finished, Miss};
 use crate::undecided::ReasonId;
 
@@ -211,12 +211,8 @@ impl Recording {
 
     pub(super) fn judge(&self, edit: Edit<'_>) -> Result<Outcome, Problem> {
         let search = &self.search;
-        let outcome = Outcome::of_results(
-            &search.settings,
-            self.results(edit)?,
-            search.is_replay,
-            search.time,
-        );
+        let outcome =
+            Outcome::new(&search.settings, self.results(edit)?, search.is_replay, search.time);
         let mut outcome = outcome.expect("only the recording of a cluster can fail to load");
         outcome.rows.extend(self.ending.kafka.clone().map(|cluster| ("kafka", cluster)));
         let mut further = std::mem::take(&mut outcome.further);

@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::ClockKind;
 use crate::code::{Code, Threads};
+use crate::conclusion::Undecided;
 use crate::coverage::{Entry, Example};
 use crate::diagnosis::Cause;
 use crate::fault::Fault;
-use crate::report::Settings;
+use crate::results::{BaselineSource, Finding, Reruns, Results, Settings, Times, Topics};
 use crate::scope::Scope;
-use crate::search::{BaselineSource, Finding, Reruns, Results, Times, Topics, Undecided};
 use crate::spec::Test;
 use crate::undecided::UndecidedReason;
 use crate::verdict::Violation;

@@ -12,7 +12,7 @@ use super::{Ending, Entry, MAGIC, Problem, RecordingError, ResultFiles, VERSION}
 use crate::history::ObservationLog;
 use crate::process::lock;
 use crate::report::Outcome;
-use crate::search::Results;
+use crate::results::Results;
 use crate::secrets::Secrets;
 use crate::spec::Test;
 use crate::trial::Finished;

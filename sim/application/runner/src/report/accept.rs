@@ -1,9 +1,9 @@
 //! Offers an entry that accepts a finding, and says which entries have matched.
 
-use super::{Row, Settings};
+use super::Row;
 use crate::claim::Kind;
 use crate::code::{FailurePoint, TrialLog};
-use crate::search::{Finding, Results, failed_call, is_acceptable};
+use crate::results::{Finding, Results, Settings, failed_call, is_acceptable};
 use crate::spec::Accepted;
 
 pub fn entry_for(Finding { diagnosis, trial, faults, reruns, .. }: &Finding) -> Option<Accepted> {

@@ -11,11 +11,11 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use strum::VariantArray as _;
 
-use super::{Row, Settings};
+use super::Row;
 use crate::claim::{Claim, Kind};
 use crate::coverage::Status;
 use crate::fault::Class;
-use crate::search::{Measurement, Results};
+use crate::results::{Measurement, Results, Settings};
 use crate::trial::Miss;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

@@ -3,10 +3,10 @@
 use seedlog::time::millis;
 use serde_json::{Value, json};
 
-use super::{Row, Settings};
+use super::Row;
 use crate::fault::Class;
 use crate::history::describe_duration;
-use crate::search::{Finding, Results};
+use crate::results::{Finding, Results, Settings};
 use crate::trial::Seed;
 
 const MAX_DISTURBANCES: usize = 3;

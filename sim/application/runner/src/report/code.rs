@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::Row;
 use crate::code::{Excerpt, Logged, Origin, Place, Sender, TrialLog};
 use crate::diagnosis::{Fact, RequestType, SentRequest, insert_logged};
-use crate::search::Finding;
+use crate::results::Finding;
 use crate::secrets::{Redact, Secrets};
 use crate::trial::Note;
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::Row;
 use crate::health::SymptomKind;
-use crate::search::Results;
+use crate::results::Results;
 
 /// The others are only in the JSON.
 const MAX_CRASH_ROWS: usize = 3;

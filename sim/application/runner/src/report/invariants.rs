@@ -6,7 +6,7 @@ use super::Row;
 use crate::baseline::Baseline;
 use crate::history::{BadRows, Destination};
 use crate::invariant::{Condition, Invariant};
-use crate::search::Results;
+use crate::results::Results;
 use crate::untested::{copies_in_one_partition, mistakes_in, still_missing};
 
 const MAX_SHOWN_ROWS: usize = 3;

@@ -13,7 +13,6 @@ mod network;
 mod page;
 mod race;
 mod rows;
-mod settings;
 mod shards;
 mod stores;
 #[cfg(test)]
@@ -31,16 +30,16 @@ use serde_json::{Map, Value, json};
 
 use crate::baseline::Baseline;
 use crate::claim::Kind;
-use crate::conclusion::Pass;
+use crate::conclusion::{Pass, Undecided};
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, framework_name, outline};
 use crate::fault::{Class, Fault, describe_all};
 use crate::history::describe_duration;
 use crate::invariant::Condition;
 use crate::proposal::propose;
+use crate::results::{Finding, Reruns, Results, Settings};
 use crate::resume::Resume;
 use crate::review::Review;
-use crate::search::{Finding, Reruns, Results, SearchError, Undecided};
 use crate::secrets::{HIDDEN, Redact, Secrets};
 use crate::spec::Test;
 use crate::trial::{End, Finished, Note};
@@ -51,7 +50,6 @@ use code::{CodeReport, Lead};
 use conclusion::{Conclusion, help};
 pub use effects::{Effects, printable};
 pub use rows::{describe_baseline, describe_requests, describe_rounds};
-pub use settings::Settings;
 pub use shards::{MergedShards, ShardError, ShardResult, merge_shards};
 
 /// The number of log lines in the text of an undecided test.
@@ -69,6 +67,11 @@ type Row = (&'static str, String);
 pub fn number(count: usize) -> u64 {
     count.try_into().unwrap_or(u64::MAX)
 }
+
+/// The recording of a trial's cluster cannot be replayed, for this reason.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct UnreadableCluster(String);
 
 /// What the JSON and the page say about the whole search.
 #[derive(Default)]
@@ -362,23 +365,11 @@ impl Outcome {
     }
 
     pub(crate) fn new(
-        test: &Test,
-        results: Results,
-        is_replay: bool,
-        time: Duration,
-    ) -> Result<Outcome, SearchError> {
-        if let Some(recorder) = &test.recorder {
-            recorder.add_search(test, &results, is_replay, time);
-        }
-        Outcome::of_results(&Settings::of(test), results, is_replay, time)
-    }
-
-    pub(crate) fn of_results(
         test: &Settings,
         mut results: Results,
         is_replay: bool,
         time: Duration,
-    ) -> Result<Outcome, SearchError> {
+    ) -> Result<Outcome, UnreadableCluster> {
         let pass = results.conclude(test);
         let Results { coverage, findings, undecided, sample, .. } = &results;
         let baseline = results.baseline.as_ref();
@@ -460,7 +451,7 @@ impl Outcome {
         }
         if let Some(path) = trial.and_then(|trial| trial.recording.as_ref()) {
             outcome.session =
-                Some(recording::replay(path, true).map_err(SearchError::Recording)?.session);
+                Some(recording::replay(path, true).map_err(UnreadableCluster)?.session);
         }
         Ok(outcome)
     }

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::{Row, Settings};
+use super::Row;
 use crate::history::{Connection, ConnectionOutcome};
-use crate::search::Results;
+use crate::results::{Results, Settings};
 
 /// Returns the distinct attempts of all trials.
 pub fn attempts(results: &Results) -> Vec<Connection> {

@@ -12,7 +12,7 @@ use crate::coverage::{Entry, Status};
 use crate::diagnosis::{Fact, FactKind, RequestType, SentRequest};
 use crate::fault::Class;
 use crate::inputs::token;
-use crate::search::Results;
+use crate::results::Results;
 use crate::trial::Note;
 
 /// The most log lines of one trial.

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use seedlog_run::delivery::{counted, thousands};
 use seedlog_run::print::seconds;
 
-use super::{Row, Settings, number};
+use super::{Row, number};
 use crate::baseline::Baseline;
 use crate::call::TableName;
 use crate::claim::Kind;
@@ -16,7 +16,7 @@ use crate::history::{Destination, describe_duration};
 use crate::model::Role;
 use crate::plan::Case;
 use crate::reactions::Novelty;
-use crate::search::Results;
+use crate::results::{Results, Settings};
 use crate::spec::Test;
 use crate::trial::{End, Finished, Job};
 use crate::verdict::Reason;

@@ -11,10 +11,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::conclusion::{Conclusion, help};
-use super::{ClassTable, Settings, judged_claims, number, rows_text};
+use super::{ClassTable, judged_claims, number, rows_text};
 use crate::conclusion::Pass;
 use crate::coverage::Share;
-use crate::search::Results;
+use crate::results::{Results, Settings};
 use crate::undecided::{ReasonId, UndecidedReason};
 use crate::unsatisfied::{describe_unsatisfied, unsatisfied_names};
 

@@ -6,13 +6,13 @@ use std::time::Duration;
 use seedlog_catalog::stores::StoreKind;
 use serde_json::{Value, json};
 
-use super::{Row, Settings};
+use super::Row;
 use crate::baseline::Baseline;
 use crate::call::TableName;
 use crate::expiry::deciding_expiries;
 use crate::fault::{Action, Fault};
 use crate::history::describe_duration;
-use crate::search::Results;
+use crate::results::{Results, Settings};
 
 pub fn rows(test: &Settings, results: &Results) -> Vec<Row> {
     let mut rows = Vec::new();

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{ClassTable, Settings, page};
+use super::{ClassTable, page};
 use crate::baseline::Baseline;
 use crate::conclusion::{undecided_by_coverage, untested_class};
 use crate::coverage::{Coverage, Status};
 use crate::fault::{Action, Class};
 use crate::fixtures::{Builder, Sent, adder, copier, inserter, plan_scope};
 use crate::plan::{Plan, Scope};
+use crate::results::{Results, Settings, measure};
 use crate::review::Review;
-use crate::search::{Results, measure};
 use crate::spec::Test;
 use crate::spec::tests::{spec, test_of};
 use crate::trial::Miss;

@@ -8,7 +8,7 @@ use super::Row;
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::inventory::{Inventory, Method, Status};
-use crate::search::Results;
+use crate::results::Results;
 use crate::verdict::ordered_tables;
 
 /// Returns the writes of all trials.

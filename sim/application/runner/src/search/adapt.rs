@@ -1,14 +1,16 @@
 //! Finds the form of the inputs that the application needs: their framing, IDs and event times.
 
 use super::normal::lacks_server;
-use super::{Results, Search, SearchError, Undecided};
+use super::{Search, SearchError};
 use crate::baseline::{Baseline, late_inputs, outputs_of};
 use crate::blind_spots::undeclared_filter;
 use crate::call::CallError;
+use crate::conclusion::Undecided;
 use crate::history::Destination;
 use crate::inputs::Inputs;
 use crate::obstacle::{rejections, unused_dependency};
 use crate::process::lock;
+use crate::results::Results;
 use crate::spec::{Framing, Test};
 use crate::trial::{Context, Finished};
 use crate::undecided::ReasonId;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use seedlog::collections::CompactSort as _;
 use seedlog_stores::PRODUCTS;
 
-use super::Undecided;
+use crate::conclusion::Undecided;
 use crate::coverage::Example;
 pub use crate::obstacle::rejections;
 use crate::obstacle::{Failure, Obstacle, Project};

@@ -1,12 +1,11 @@
 //! Tells the distinct bugs of a search apart.
 
-use super::accept::failed_call;
-use super::{Finding, Suspect};
 use crate::code::{Place, TrialLog};
 use crate::diagnosis::{Cause, Diagnosis};
 use crate::event::EventKind;
 use crate::fault::{Action, Fault, main_fault};
 use crate::plan::includes;
+use crate::results::{Finding, Suspect, failed_call};
 use crate::trial::Finished;
 use crate::verdict::Violation;
 

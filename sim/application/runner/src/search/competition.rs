@@ -1,10 +1,11 @@
 //! Keeps competition out of the baseline, and then tests it without any fault.
 
 use super::adapt::Attempt;
-use super::{Results, Search, SearchError, advice};
+use super::{Search, SearchError, advice};
 use crate::baseline::Baseline;
 use crate::plan::{Case, Position};
 use crate::process::lock;
+use crate::results::Results;
 use crate::spec::Test;
 use crate::trial::{Context, End, Finished, Job};
 

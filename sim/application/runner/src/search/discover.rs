@@ -2,8 +2,9 @@
 
 use std::sync::Mutex;
 
-use super::{Console, SearchError, Undecided, advice, fallback, scheduler, topic_names};
+use super::{Console, SearchError, advice, fallback, scheduler, topic_names};
 use crate::clock::ClockKind;
+use crate::conclusion::Undecided;
 use crate::discovery::{FirstRun, Given, MAX_STARTS, Plan, TopicChoice};
 use crate::inputs::Inputs;
 use crate::obstacle::{Failure, Obstacle};

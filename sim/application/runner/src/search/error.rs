@@ -9,6 +9,7 @@ use crate::dependency::DependencyError;
 use crate::fault::InvalidFault;
 use crate::inputs::InputError;
 use crate::process::ProcessError;
+use crate::report::UnreadableCluster;
 use crate::spec::{SpecError, Totals};
 use crate::trial::Fatal;
 
@@ -45,9 +46,8 @@ pub enum SearchError {
     Store(StoreError),
     #[error("--kafka: {0}")]
     Kafka(#[from] TargetError),
-    /// The recording of a trial cannot be replayed, for this reason.
-    #[error("{0}")]
-    Recording(String),
+    #[error(transparent)]
+    Recording(#[from] UnreadableCluster),
     #[error("--replay: the file has no [[test.fault]]; pass it without --replay to search")]
     NoFaults,
     #[error(

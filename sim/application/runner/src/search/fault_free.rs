@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use super::normal::shared_files;
-use super::{Finding, Measurement, Reruns, Search, SearchError};
+use super::{Search, SearchError};
 use crate::baseline::Baseline;
 use crate::code::{Code, Threads};
 use crate::fault_free::{self, Failure};
 use crate::history::Control;
 use crate::process::lock;
+use crate::results::{Finding, Measurement, Reruns};
 use crate::trial::{Context, End, Finished};
 use crate::undecided::UndecidedReason;
 

@@ -4,8 +4,9 @@ use std::cell::Cell;
 
 use seedlog_run::delivery::counted;
 
-use super::{Console, SearchError, Undecided, lock};
+use super::{Console, SearchError, lock};
 use crate::cluster::Kafka;
+use crate::conclusion::Undecided;
 use crate::fault::Fault;
 use crate::report::{Outcome, number};
 use crate::spec::{KafkaOptions, Test};

@@ -1,13 +1,11 @@
 //! The phases of a test: the runs without faults (`normal`, with `adapt`, `competition` and
-//! `advice`), the search (`explore`, with its `sequence` and `accounting`), and the confirmation
-//! of a failure (`confirm`).
+//! `advice`), the search (`explore`, with its `sequence`), and the confirmation of a failure
+//! (`confirm`).
 //!
-//! If the `monitor` finds that the
-//! simulated clock does not work, they begin again with the real one (`fallback`). A test without
-//! topics must first `discover` them, for which it may need `topic_names`.
+//! If the `monitor` finds that the simulated clock does not work, they begin again with the real
+//! one (`fallback`). A test without topics must first `discover` them, for which it may need
+//! `topic_names`.
 
-mod accept;
-mod accounting;
 mod adapt;
 mod advice;
 mod budget;
@@ -20,13 +18,10 @@ mod explore;
 mod fallback;
 mod fault_free;
 mod first_run;
-mod health;
 mod kafka;
-mod measure;
 mod monitor;
 mod normal;
 mod progress;
-mod results;
 mod scheduler;
 mod scope;
 mod self_test;
@@ -48,7 +43,7 @@ use crate::baseline::Baseline;
 use crate::blind_spots::describe_container;
 use crate::clock::ClockKind;
 use crate::cluster::Kafka;
-pub use crate::conclusion::Undecided;
+use crate::conclusion::Undecided;
 use crate::coverage::Extent;
 use crate::dependency::{PreparedStore, check_services, postgres_server, prepare_stores};
 use crate::discovery::TopicChoice;
@@ -56,20 +51,15 @@ use crate::fault::Fault;
 use crate::plan::validate;
 use crate::process::{Workspace, lock};
 use crate::report::{Outcome, describe_baseline};
+use crate::results::{Results, Settings, Topics};
 use crate::secrets::Secrets;
 use crate::spec::{DirectServers, Isolation, Test, Totals};
 use crate::trial::{Context, Seed, Shared, run_setup};
 use crate::undecided::ReasonId;
-pub use accept::{failed_call, is_acceptable};
-pub use accounting::Accounting;
-pub use confirm::Suspect;
 pub use error::SearchError;
 use fallback::Fallback;
 pub use first_run::{Discovery, FirstRunError, first_run, image_variables, try_inputs};
-pub use measure::{Measurement, measure};
 use monitor::Monitor;
-pub use monitor::Times;
-pub use results::{BaselineSource, Finding, Reruns, Results, Topics};
 use scheduler::Jobs;
 pub use scope::Skipped;
 pub(crate) use self_test::self_test;
@@ -203,6 +193,19 @@ pub fn search(
     }
 }
 
+/// Records the results of a test, and returns their report.
+fn conclude(
+    test: &Test,
+    results: Results,
+    is_replay: bool,
+    time: Duration,
+) -> Result<Outcome, SearchError> {
+    if let Some(recorder) = &test.recorder {
+        recorder.add_search(test, &results, is_replay, time);
+    }
+    Ok(Outcome::new(&Settings::of(test), results, is_replay, time)?)
+}
+
 fn lacks_topics(test: &Test) -> bool {
     test.spec.lacks_inputs() || test.spec.lacks_outputs()
 }
@@ -232,7 +235,7 @@ fn run_on_cluster(
         let undecided = kafka::impossible_fault(cluster, replayed.unwrap_or_default());
         if let Some(undecided) = undecided.or_else(|| kafka::ignored_tables(test)) {
             let results = Results { undecided: vec![undecided], ..Results::default() };
-            return Outcome::new(test, results, is_replay, Duration::ZERO);
+            return conclude(test, results, is_replay, Duration::ZERO);
         }
         run(test, Mode { kafka: Some(cluster), records: false, ..mode }, console)
     })
@@ -367,7 +370,7 @@ fn discover_and_test(
         let results =
             Results { undecided, topics: Some(Topics::of(&found.choice)), ..Results::default() };
         // Its replay file must not turn an unconfirmed choice into options.
-        return Outcome::new(context.test, results, mode.replayed.is_some(), started.elapsed());
+        return conclude(context.test, results, mode.replayed.is_some(), started.elapsed());
     }
     found.choice.summary().inspect(|text| (console.line)(&format!("topics: {text}")));
     for question in &found.choice.questions {
@@ -415,7 +418,7 @@ fn test_topics(
     if inputs.is_fixed && !context.inputs.is_fixed {
         test.spec.time_step = Some("100ms".into());
     }
-    Outcome::new(&test, results, mode.replayed.is_some(), started.elapsed())
+    conclude(&test, results, mode.replayed.is_some(), started.elapsed())
 }
 
 /// Runs the phases, and repeats them with the real clock if the default one does not work.

@@ -3,7 +3,8 @@
 use super::has_result;
 use crate::baseline::Baseline;
 use crate::diagnosis::{Cause, container_fact};
-use crate::search::{Finding, Search, SearchError};
+use crate::results::Finding;
+use crate::search::{Search, SearchError};
 use crate::trial::Finished;
 use crate::verdict::judge;
 

@@ -9,7 +9,8 @@ use crate::diagnosis::{Arrival, Diagnosis};
 use crate::fault_free;
 use crate::inputs::token;
 use crate::report::printable;
-use crate::search::{Console, Finding, Search, SearchError, lock};
+use crate::results::Finding;
+use crate::search::{Console, Search, SearchError, lock};
 use crate::spec::Inspection;
 use crate::trial::{End, Finished};
 

@@ -1,9 +1,10 @@
 //! Runs a trial again with its own seed, and compares the digests.
 
-use super::{Attempt, CONFIRMING, Planned, REDUCING, Suspect};
+use super::{Attempt, CONFIRMING, Planned, REDUCING};
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::fault::Fault;
+use crate::results::Suspect;
 use crate::search::{Search, SearchError, lock};
 use crate::transcript::Transcript;
 use crate::trial::{End, Finished, Seed};

@@ -2,10 +2,11 @@
 
 use std::sync::Mutex;
 
-use super::{Attempt, Doubtful, Suspect};
+use super::{Attempt, Doubtful};
 use crate::baseline::Baseline;
 use crate::diagnosis::{Cause, container_fact};
 use crate::fault::describe_all;
+use crate::results::Suspect;
 use crate::search::{Search, lock, thread_race};
 
 /// The first reruns that had the failure. They are the result if no later ones have it, as after

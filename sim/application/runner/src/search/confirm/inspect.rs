@@ -8,8 +8,9 @@ use crate::baseline::Baseline;
 use crate::clock::Conditions;
 use crate::code::{Origin, Place, Sender, TrialLog};
 use crate::diagnosis::SentRequest;
+use crate::results::Finding;
 use crate::search::scheduler::run_one_until;
-use crate::search::{Finding, Search, SearchError};
+use crate::search::{Search, SearchError};
 use crate::spec::Inspection;
 use crate::trial::{Context, Finished, Seed, run_with_faults, run_without_faults};
 

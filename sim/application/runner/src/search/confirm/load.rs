@@ -3,13 +3,14 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use super::{Attempt, CONFIRMING, Planned, REDUCING, Suspect};
+use super::{Attempt, CONFIRMING, Planned, REDUCING};
 use crate::baseline::Baseline;
 use crate::clock::Conditions;
 use crate::coverage::Extent;
 use crate::diagnosis::Cause;
 use crate::fault::{Class, Fault};
 use crate::pace::Pace;
+use crate::results::Suspect;
 use crate::search::shrink::{Shrinker, is_load};
 use crate::search::{Search, SearchError};
 

@@ -22,25 +22,22 @@ use seedlog::message::Api;
 
 pub use self::control::{Doubtful, InputLimit};
 pub use self::first::FirstReproduction;
-use super::accept::Acceptance;
-use super::accounting::{Accounting, JudgedTrial};
-use super::measure::Measurement;
 use super::scheduler::{self, Jobs, Repetition};
 use super::shrink::{has_workload, shortened};
-use super::{Fallback, Finding, Reruns, Search, SearchError, lock};
+use super::{Fallback, Search, SearchError, lock};
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::clock::{ClockKind, Conditions};
 use crate::code::{Code, Threads};
 use crate::coverage::{Coverage, Example};
-use crate::diagnosis::{Cause, Diagnosis};
-use crate::fault::{Action, Fault, InputState, Target, When, describe_all};
+use crate::diagnosis::Cause;
+use crate::fault::{Action, Fault, InputState, Target, When};
 use crate::pace::Pace;
 use crate::plan::{Case, Position, states_at_kill};
 use crate::report::describe_rounds;
+use crate::results::{Accounting, Finding, JudgedTrial, Reruns, Suspect};
 use crate::spec::Test;
 use crate::trial::{self, Context, End, Finished, Job, Seed, State, run_with_faults};
-use crate::undecided::{ReasonId, UndecidedReason};
 use crate::verdict::{Violation, judge};
 
 const RERUNS: usize = 3;
@@ -48,44 +45,6 @@ const RERUNS: usize = 3;
 const REAL_WORKLOAD_TIME: Duration = Duration::from_mins(10);
 const CONFIRMING: &str = "confirming the failure";
 const REDUCING: &str = "reducing the failure";
-
-/// A violation that has not been confirmed.
-#[derive(Clone)]
-pub struct Suspect {
-    pub diagnosis: Diagnosis,
-    pub example: Example,
-    pub found_after: Duration,
-    /// That of the example's round.
-    pub measurement: Measurement,
-    pub acceptance: Acceptance,
-    /// Whether its faults were drawn at random, so that most of them play no part.
-    pub is_chain: bool,
-}
-
-impl Suspect {
-    /// Returns whether the user tolerates it, by an entry or by its cause.
-    pub fn is_skipped_by(&self, causes: &[Cause]) -> bool {
-        self.acceptance.is_complete() || self.diagnosis.is_skipped_by(causes)
-    }
-
-    pub fn describe_unconfirmed(&self) -> UndecidedReason {
-        let hint = if self.example.trial.history.clock.is_simulated() {
-            "; if the simulated clock has caused that, pass --clock real"
-        } else {
-            ""
-        };
-        ReasonId::NotReproduced.with(format!(
-            "in one trial, {} after {}, and no rerun has confirmed it{hint}",
-            self.diagnosis.summary,
-            describe_all(self.example.faults())
-        ))
-    }
-
-    /// Returns the number of its case.
-    pub fn id(&self) -> usize {
-        self.example.trial.rounds.get(self.example.round).map_or(0, |round| round.job.id)
-    }
-}
 
 /// Splits the faults of a replay file into its rounds. There is at least one.
 fn rounds_of(faults: &[Fault], id: usize) -> VecDeque<Job> {

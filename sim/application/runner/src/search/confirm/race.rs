@@ -1,8 +1,9 @@
 //! Replaces faults that have triggered a race by chance with a fault that forces the same order.
 
-use super::{Attempt, CONFIRMING, REDUCING, Suspect};
+use super::{Attempt, CONFIRMING, REDUCING};
 use crate::baseline::Baseline;
 use crate::fault::{Action, Fault};
+use crate::results::Suspect;
 use crate::search::{Search, SearchError};
 
 impl Search<'_> {

@@ -4,14 +4,16 @@ use seedlog_run::delivery::counted;
 
 use super::{CONFIRMING, Doubtful, Planned, finding, has_result, rounds_of};
 use crate::baseline::Baseline;
+use crate::conclusion::Undecided;
 use crate::coverage::{Coverage, Example};
 use crate::extra_success::ExtraSuccess;
 use crate::fault::{Fault, describe_all};
 use crate::inventory::Inventory;
 use crate::plan::{Plan, Scope, Shard, at_corresponding_calls, in_transaction, states_at_kill};
 use crate::report::number;
+use crate::results::{Finding, Results};
 use crate::search::kafka::PAUSE_CAVEAT;
-use crate::search::{Finding, Results, Search, SearchError, Undecided};
+use crate::search::{Search, SearchError};
 use crate::trial::{End, Finished};
 use crate::undecided::ReasonId;
 use crate::verdict::Violation;

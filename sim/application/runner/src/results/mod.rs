@@ -1,4 +1,14 @@
 //! What a test has found out, and the reasons why it cannot hold. A recording gives the same.
+//!
+//! A search collects these results through `accounting`, and a report words them.
+
+mod accept;
+mod accounting;
+mod health;
+mod measure;
+mod settings;
+mod suspect;
+mod times;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -7,9 +17,14 @@ use std::time::Duration;
 use seedlog_judge::trial::Runtime;
 use serde::{Deserialize, Serialize};
 
-use super::accept::Matches;
-use super::health::Health;
-use super::{Measurement, Suspect, Times};
+use self::accept::{Acceptance, Matches};
+pub use self::accept::{failed_call, is_acceptable};
+pub use self::accounting::{Accounting, JudgedTrial};
+use self::health::Health;
+pub use self::measure::{Measurement, measure};
+pub use self::settings::Settings;
+pub use self::suspect::Suspect;
+pub use self::times::Times;
 use crate::baseline::Baseline;
 use crate::clock::ClockKind;
 use crate::code::{Code, Threads};
@@ -20,7 +35,6 @@ use crate::digest::Digest;
 use crate::discovery::{TopicChoice, TopicsSeen};
 use crate::fault::Fault;
 use crate::history::EventKind;
-use crate::report::Settings;
 use crate::resume::Resume;
 use crate::scope::Scope;
 use crate::trial::Finished;
@@ -146,7 +160,7 @@ pub struct Results {
 }
 
 impl Results {
-    pub(super) fn add_trial(&mut self, trial: &Finished) {
+    fn add_trial(&mut self, trial: &Finished) {
         self.counted.push(trial.id);
         self.starts +=
             trial.history.events.iter().filter(|it| it.kind == EventKind::Started).count();
@@ -161,7 +175,7 @@ impl Results {
     }
 
     /// Adds the discovered topics, and the doubts that remain about them.
-    pub(super) fn add_topics(&mut self, mut choice: TopicChoice) {
+    pub fn add_topics(&mut self, mut choice: TopicChoice) {
         choice.review(&self.topics_seen);
         if self.baseline.is_some() {
             let questions = choice.questions.iter();

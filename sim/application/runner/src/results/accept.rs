@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::confirm::Suspect;
+use super::Suspect;
 use crate::baseline::Baseline;
 use crate::call::{Call, CallError};
 use crate::claim::Kind;
