@@ -55,24 +55,20 @@ use seedlog_judge::{
 };
 
 pub use clock::ClockKind;
-pub use discovery::{
-    Exit, FirstRun, Flow, InputCounts, Question, StubCall, TopicChoice, TopicRole, TopicUse,
-};
+pub use discovery::{Exit, FirstRun, Flow, Question, StubCall, TopicRole};
 pub use doctor::{Capability, capabilities};
 pub use history::{ConnectionOutcome, HostPort, RequestLine, TrialServer};
 pub use logged_error::application_error;
 pub use network::{ConnectionAttempt, ServerKind};
-pub use obstacle::{Obstacle, ObstacleKind, Setting, Step};
+pub use obstacle::{Obstacle, Setting, Step};
 pub use plan::Shard;
 pub use process::catch_termination;
-pub use recording::{RecordingError, is_trial_recording, judge_recording};
-pub use report::{Effects, MergedShards, Outcome, ShardError, ShardResult, merge_shards};
-pub use resume::{InvalidResume, Resume};
+pub use recording::{RecordingError, judge_recording};
+pub use report::{Effects, Outcome, ShardError, merge_shards};
+pub use resume::Resume;
 pub use search::{
     Console, Discovery, FirstRunError, first_run, image_variables, search, try_inputs,
 };
 pub use secrets::SecretDetector;
-pub use spec::{
-    ContainerOptions, SkippableNames, Spec, StoreOption, Test, skippable_names, test_file_schema,
-};
+pub use spec::{ContainerOptions, Spec, StoreOption, Test, skippable_names, test_file_schema};
 pub use trial::Note;

@@ -14,7 +14,7 @@ mod question;
 mod tests;
 
 pub use choice::{Given, TopicChoice, TopicRole, TopicsSeen};
-pub use first_run::{Exit, FirstRun, InputCounts, StubCall, TopicUse};
+pub use first_run::{Exit, FirstRun, StubCall};
 pub use flow::Flow;
 pub use guesses::Guesses;
 pub use plan::{MAX_STARTS, Plan};

@@ -4,7 +4,7 @@ use seedlog::record::HEADER_BYTES;
 
 use super::error::InputError;
 use super::tokens::is_text_field;
-use super::{Defect, Input, Inputs, RecordKind};
+use super::{Captures, Defect, Input, Inputs, RecordKind};
 
 /// The most bytes that the first record of a batch takes besides its key, value and headers.
 const RECORD_OVERHEAD: usize = 16;
@@ -21,7 +21,7 @@ impl Inputs {
             partition: good.partition.clone(),
             timestamp: good.timestamp,
             format: good.format,
-            ..self.render(stream, &self.values_without_token(number))?
+            ..self.render(stream, &self.values_without_token(number), &Captures::new())?
         };
         match defect {
             Defect::Truncated => {

@@ -171,11 +171,7 @@ impl Inputs {
         Values { number: number + MAX_TOKENS, first_number, ..values }
     }
 
-    fn render(&self, stream: &Stream, values: &Values) -> Result<Input, InputError> {
-        self.render_with(stream, values, &Captures::new())
-    }
-
-    fn render_with(
+    fn render(
         &self,
         stream: &Stream,
         values: &Values,
@@ -253,11 +249,7 @@ impl Inputs {
             let later = stream.span.saturating_mul(repetitions);
             pattern.timestamp.map(|time| time.saturating_add(later).min(values.now))
         };
-        Ok(Input {
-            number: Some(number),
-            timestamp,
-            ..self.render_with(stream, &values, captures)?
-        })
+        Ok(Input { number: Some(number), timestamp, ..self.render(stream, &values, captures)? })
     }
 
     /// Returns the value of an input before a schema encodes it.
@@ -355,7 +347,8 @@ impl Inputs {
         for stream in self.preloads.iter() {
             for index in 0..stream.patterns.len() {
                 let values = Values { index, ..Values::default() };
-                records.push(Input { timestamp, ..self.render(stream, &values)? });
+                records
+                    .push(Input { timestamp, ..self.render(stream, &values, &Captures::new())? });
             }
         }
         for topic in &self.fixtures.topics {

@@ -136,12 +136,6 @@ impl Recording {
     }
 }
 
-/// Returns whether a file was written by `sim test --record`, in any version.
-#[must_use]
-pub fn is_trial_recording(path: &Path) -> bool {
-    Origin::of(path) == Some(Origin::Test)
-}
-
 /// Judges the trials in a file. It starts no command.
 ///
 /// # Errors

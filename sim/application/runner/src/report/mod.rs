@@ -50,7 +50,7 @@ use code::{CodeReport, Lead};
 use conclusion::{Conclusion, help};
 pub use effects::{Effects, printable};
 pub use rows::{describe_baseline, describe_requests, describe_rounds};
-pub use shards::{MergedShards, ShardError, ShardResult, merge_shards};
+pub use shards::{ShardError, merge_shards};
 
 /// The number of log lines in the text of an undecided test.
 const LAST_LINES: usize = 10;

@@ -75,7 +75,7 @@ impl Search<'_> {
             }
         });
         let context = &Context { inputs: &inputs.for_control(control), ..*self.context };
-        Search { context, ..*self }.run_with_clock(clock, 1).map(drop)
+        Search { context, ..*self }.run_with_seeds(clock, 0..1).map(drop)
     }
 
     fn keep_finding(&self, failure: Option<Failure<'_>>, runs: &[Finished]) -> bool {

@@ -132,7 +132,7 @@ impl Search<'_> {
     /// Returns two runs. If one has the real clock, it comes first.
     fn run_twice(&self) -> Result<Vec<Finished>, SearchError> {
         let Context { test, clock, .. } = *self.context;
-        let mut runs = self.run_with_clock(clock, 2)?;
+        let mut runs = self.run_with_seeds(clock, 0..2)?;
         if let Some(path) = randomly_named_files(&runs)
             && self.context.is_self_contained()
         {
@@ -143,7 +143,7 @@ impl Search<'_> {
             // These runs may have met the files that an earlier test left with the same seeds.
             lock(&self.monitor.normal_runs).clear();
             self.context.shared.use_host();
-            runs = self.run_with_clock(clock, 2)?;
+            runs = self.run_with_seeds(clock, 0..2)?;
         }
         let is_decided = |run: &Finished| {
             lacks_server(run)
@@ -173,16 +173,7 @@ impl Search<'_> {
         Ok(runs)
     }
 
-    /// Runs the application several times. One at a time, it stops after a failure.
-    pub(super) fn run_with_clock(
-        &self,
-        clock: ClockKind,
-        times: usize,
-    ) -> Result<Vec<Finished>, SearchError> {
-        self.run_with_seeds(clock, 0..times)
-    }
-
-    /// Does the same with the seeds that have some indexes.
+    /// Runs the application once for each index of a seed. One at a time, it stops after a failure.
     pub(super) fn run_with_seeds(
         &self,
         clock: ClockKind,
@@ -235,7 +226,7 @@ impl Search<'_> {
     /// Returns whether a single run settles. With the simulated clock, a failure takes seconds.
     pub(super) fn probe(&self, results: &mut Results) -> Result<bool, SearchError> {
         lock(&self.monitor.normal_runs).clear();
-        let runs = self.run_with_clock(self.context.clock, 1)?;
+        let runs = self.run_with_seeds(self.context.clock, 0..1)?;
         if self.finds_violation()? {
             return Ok(false);
         }
@@ -285,7 +276,7 @@ impl Search<'_> {
             let has_loss = random_loss(&lock(&self.monitor.normal_runs), &scope).is_some();
             if !has_loss && simulated.end == End::Settled && !self.differ(&control, simulated) {
                 self.note_failure(ReasonId::FailedOnceWithoutFaults.with(DIFFERED_ONCE));
-                *runs = self.run_with_clock(self.context.clock, 2)?;
+                *runs = self.run_with_seeds(self.context.clock, 0..2)?;
             }
         }
         Ok(())

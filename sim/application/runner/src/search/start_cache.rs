@@ -44,7 +44,7 @@ impl Search<'_> {
     /// Runs the plain command once, without faults.
     pub(super) fn run_plain(&self, clock: ClockKind) -> Result<Option<Finished>, SearchError> {
         let context = &Context { start_cache: None, ..*self.context };
-        Ok(Search { context, ..*self }.run_with_clock(clock, 1)?.pop())
+        Ok(Search { context, ..*self }.run_with_seeds(clock, 0..1)?.pop())
     }
 
     /// Fails if the plain command works, and gives another result than the first of some runs.
