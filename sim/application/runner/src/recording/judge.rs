@@ -214,7 +214,7 @@ impl Recording {
         let outcome =
             Outcome::new(&search.settings, self.results(edit)?, search.is_replay, search.time);
         let mut outcome = outcome.expect("only the recording of a cluster can fail to load");
-        outcome.rows.extend(self.ending.kafka.clone().map(|cluster| ("kafka", cluster)));
+        outcome.rows.search.extend(self.ending.kafka.clone().map(|cluster| ("kafka", cluster)));
         let mut further = std::mem::take(&mut outcome.further);
         for (result, files) in
             [&mut outcome].into_iter().chain(&mut further).zip(&self.ending.files)

@@ -111,6 +111,7 @@ impl Test {
         });
         let kafka = outcome
             .rows
+            .search
             .iter()
             .find(|(label, _)| *label == "kafka")
             .map(|(_, cluster)| cluster.clone());

@@ -108,6 +108,34 @@ impl Totals {
     }
 }
 
+/// The rows of a result, in the order of its text.
+#[derive(Default)]
+pub struct Rows {
+    /// The cause and the fix, which come before the timeline.
+    diagnosis: Vec<Row>,
+    /// Further facts and hints about the trial.
+    advice: Vec<Row>,
+    /// The commands, the files and the options for another run.
+    next_steps: Vec<Row>,
+    /// What the whole search has covered.
+    pub search: Vec<Row>,
+}
+
+impl Rows {
+    fn of_trial(&self) -> Vec<Row> {
+        [&self.diagnosis[..], &self.advice, &self.next_steps].concat()
+    }
+}
+
+impl Redact for Rows {
+    fn hide(&mut self, secrets: &Secrets) {
+        let Rows { diagnosis, advice, next_steps, search } = self;
+        for (_, text) in [diagnosis, advice, next_steps, search].into_iter().flatten() {
+            text.hide(secrets);
+        }
+    }
+}
+
 /// The result of a test, or one of its further results.
 pub struct Outcome {
     pub verdict: Verdict,
@@ -115,8 +143,7 @@ pub struct Outcome {
     pub summary: String,
     /// The steps that led to the result.
     pub steps: Vec<Note>,
-    /// The cause, the fix and the files, followed by the coverage.
-    pub rows: Vec<(&'static str, String)>,
+    pub(crate) rows: Rows,
     /// The output of the application in the trial that is shown.
     pub log: Vec<Note>,
     /// The cluster of that trial, if it was requested.
@@ -131,12 +158,6 @@ pub struct Outcome {
     reason: Option<ReasonId>,
     /// The word before the summary.
     label: &'static str,
-    /// The number of rows that come before the timeline.
-    leading_rows: usize,
-    /// The number of rows that are about the trial.
-    trial_rows: usize,
-    /// The number of those that come before its files.
-    advice_rows: usize,
     /// Whether the log and the replay file are those of a trial that shows a problem.
     shows_trial: bool,
     facts: Vec<Fact>,
@@ -170,7 +191,7 @@ impl Outcome {
             verdict,
             summary,
             steps: Vec::new(),
-            rows: Vec::new(),
+            rows: Rows::default(),
             log: Vec::new(),
             session: None,
             secrets: Secrets::default(),
@@ -178,9 +199,6 @@ impl Outcome {
             further: Vec::new(),
             reason: conclusion.reason(),
             label: verdict.name(),
-            leading_rows: 0,
-            trial_rows: 0,
-            advice_rows: 0,
             shows_trial: false,
             facts: Vec::new(),
             finding: None,
@@ -255,54 +273,52 @@ impl Outcome {
         );
         outcome.leads = code.leads;
         outcome.stacks = code.notes;
-        outcome.rows.push(("cause", diagnosis.explanation.clone()));
-        outcome.rows.extend(code.rows);
-        outcome.rows.extend(describe_culprit(diagnosis).map(|text| ("culprit", text)));
+        outcome.rows.diagnosis.push(("cause", diagnosis.explanation.clone()));
+        outcome.rows.diagnosis.extend(code.rows);
+        outcome.rows.diagnosis.extend(describe_culprit(diagnosis).map(|text| ("culprit", text)));
         if let Some(issue) = KnownIssue::find(*software, *cause) {
-            outcome.rows.push(("known", issue.text()));
+            outcome.rows.diagnosis.push(("known", issue.text()));
         }
-        outcome.rows.push(("fix", diagnosis.fix.clone()));
-        outcome.leading_rows = outcome.rows.len();
+        outcome.rows.diagnosis.push(("fix", diagnosis.fix.clone()));
         if !test.output_files.is_empty() {
             let files = test.output_files.join(", ");
             outcome
                 .rows
+                .advice
                 .push(("sink", format!("{files}; if that is no output, pass --ignore-file")));
         }
-        outcome.rows.extend(
+        outcome.rows.advice.extend(
             diagnosis.bad_rows.iter().filter(|rows| rows.rows.len() > 1).map(invariants::bad_rows),
         );
         if let Violation::Invariant(index) = violation {
             outcome.invariant = test.invariants.get(*index).cloned();
         }
-        outcome.rows.extend(diagnosis.interleaving.iter().map(race::row));
-        outcome.rows.extend(clock::timing(finding));
+        outcome.rows.advice.extend(diagnosis.interleaving.iter().map(race::row));
+        outcome.rows.advice.extend(clock::timing(finding));
         let review = baseline.map(|baseline| Review::new(baseline, trial));
         if let Some(proposal) = review.and_then(|review| propose(&review, diagnosis, faults)) {
             let line = proposal.line();
             let in_file =
                 if test.has_file { format!(", or add to [test]: {line}") } else { String::new() };
-            outcome.rows.push(("intent", format!("{proposal}{in_file}")));
+            outcome.rows.advice.push(("intent", format!("{proposal}{in_file}")));
             outcome.intent = Some(line);
         }
-        outcome.rows.push(help(cause.id()));
-        outcome.rows.extend(outcome.reason.map(|reason| help(reason.name())));
-        outcome.advice_rows = outcome.rows.len();
+        outcome.rows.advice.push(help(cause.id()));
+        outcome.rows.advice.extend(outcome.reason.map(|reason| help(reason.name())));
         if matches!(violation, Violation::Check | Violation::Claim(Kind::Lost)) {
             let text = format!(
                 "the application was then idle for up to {}; if it can deliver later than that, \
                  raise --idle",
                 describe_duration(finding.waited)
             );
-            outcome.rows.push(("waited", text));
+            outcome.rows.next_steps.push(("waited", text));
         }
         if let Some(entry) = accept::entry_for(finding) {
             outcome.entry = Some(entry.to_toml());
             if test.has_file {
-                outcome.rows.extend(accept::offer(&entry));
+                outcome.rows.next_steps.extend(accept::offer(&entry));
             }
         }
-        outcome.trial_rows = outcome.rows.len();
         outcome.finding = Some(finding.clone());
         outcome
     }
@@ -338,7 +354,7 @@ impl Outcome {
     fn debug_outcomes(test: &Settings, coverage: &Coverage, shows_stall: bool) -> Vec<Outcome> {
         let note = |label, id: ReasonId, summary, example| Outcome {
             label,
-            rows: vec![help(id.name())],
+            rows: Rows { search: vec![help(id.name())], ..Rows::default() },
             ..Outcome::plain(test, Conclusion::Undecided(id), summary).with_round(test, example)
         };
         let mut notes = Vec::new();
@@ -381,10 +397,8 @@ impl Outcome {
                 let first = undecided.first().expect("the judge gives a pass or a reason");
                 let conclusion = Conclusion::Undecided(first.reason.id);
                 let mut outcome = Outcome::plain(test, conclusion, first.reason.to_string());
-                outcome.rows.extend(first.hints.iter().map(|hint| ("hint", hint.clone())));
-                outcome.rows.push(help(first.reason.id.name()));
-                outcome.trial_rows = outcome.rows.len();
-                outcome.advice_rows = outcome.rows.len();
+                outcome.rows.advice.extend(first.hints.iter().map(|hint| ("hint", hint.clone())));
+                outcome.rows.advice.push(help(first.reason.id.name()));
                 match &first.example {
                     Some(example) => {
                         let mut outcome = outcome.with_round(test, example);
@@ -411,38 +425,32 @@ impl Outcome {
         {
             let hint =
                 format!("the input has another output; if that is right, add {line} to [test]");
-            outcome.rows.insert(outcome.advice_rows, ("hint", hint));
-            outcome.advice_rows += 1;
-            outcome.trial_rows += 1;
+            outcome.rows.advice.push(("hint", hint));
         }
         if findings.is_empty() {
-            let rows = health::rows(&results);
-            let position = outcome.advice_rows;
-            outcome.advice_rows += rows.len();
-            outcome.trial_rows += rows.len();
-            outcome.rows.splice(position..position, rows);
+            outcome.rows.advice.extend(health::rows(&results));
         }
         outcome.resume.clone_from(&results.resume);
         outcome.totals = Totals::new(test, &results, time);
-        outcome.rows.extend(accept::rows(test, &results));
-        outcome.rows.extend(outcome.totals.classes.left_out());
+        outcome.rows.search.extend(accept::rows(test, &results));
+        outcome.rows.search.extend(outcome.totals.classes.left_out());
         let topics = results.topics.as_ref().and_then(|topics| topics.summary.clone());
-        outcome.rows.extend(topics.map(|text| ("topics", text)));
-        outcome.rows.extend(rows::overview(test, &results));
+        outcome.rows.search.extend(topics.map(|text| ("topics", text)));
+        outcome.rows.search.extend(rows::overview(test, &results));
         outcome
             .further
             .extend(findings.iter().skip(1).map(|it| Outcome::of_finding(test, baseline, it)));
         if results.has_plan && outcome.verdict == Verdict::Violated && !test.keep_going {
-            outcome.rows.push(("more", MORE.into()));
+            outcome.rows.search.push(("more", MORE.into()));
             outcome.shows_classes = false;
         }
         if findings.is_empty() || test.keep_going {
             let others = undecided.iter().skip(usize::from(findings.is_empty()));
             for Undecided { reason, .. } in others {
-                outcome.rows.push(("missed", format!("{reason} [{}]", reason.id.name())));
+                outcome.rows.search.push(("missed", format!("{reason} [{}]", reason.id.name())));
             }
-            outcome.rows.extend(outcome.totals.classes.incomplete(results.has_doubts));
-            outcome.rows.extend(rows::caveats(coverage));
+            outcome.rows.search.extend(outcome.totals.classes.incomplete(results.has_doubts));
+            outcome.rows.search.extend(rows::caveats(coverage));
             let is_shown =
                 findings.is_empty() && undecided.first().is_some_and(|it| it.example.is_some());
             if !is_replay || !is_shown {
@@ -483,8 +491,7 @@ impl Outcome {
                 .then(|| ("debug", command(" --debug"))),
         );
         rows.extend(log.map(|path| ("log", path.into())));
-        self.trial_rows += rows.len();
-        self.rows.splice(self.advice_rows..self.advice_rows, rows);
+        self.rows.next_steps.splice(..0, rows);
         self.replay_path = Some(replay.into());
         self.log_path = log.map(Into::into);
     }
@@ -500,8 +507,7 @@ impl Outcome {
         rows.extend(
             has_hidden.then(|| ("", format!("first replace each {HIDDEN} with its secret"))),
         );
-        self.trial_rows += rows.len();
-        self.rows.splice(self.advice_rows..self.advice_rows, rows);
+        self.rows.next_steps.splice(..0, rows);
     }
 
     /// Returns the timeline and the application's output, in the order of their times.
@@ -515,14 +521,15 @@ impl Outcome {
     /// Returns the verdict, the timeline and the rows of its trial.
     fn trial_text(&self) -> String {
         let mut text = format!("{}: {}\n", self.label, self.summary);
-        let separator = if self.leading_rows > 0 { "\n" } else { "" };
-        text += &rows_text(&self.rows[..self.leading_rows]);
+        let Rows { diagnosis, advice, next_steps, .. } = &self.rows;
+        let separator = if diagnosis.is_empty() { "" } else { "\n" };
+        text += &rows_text(diagnosis);
         text += separator;
         for (number, note) in (1..).zip(&self.steps).filter(|_| self.verdict != Verdict::Held) {
             let _ = writeln!(text, "  {number}. {}", note.message);
         }
         text += if self.steps.is_empty() { "" } else { separator };
-        text + &rows_text(&self.rows[self.leading_rows..self.trial_rows])
+        text + &rows_text(&[&advice[..], next_steps].concat())
     }
 
     /// Adds the table of classes to the text of a search that has stopped at its first bug.
@@ -544,13 +551,14 @@ impl Outcome {
         } else if !findings.is_empty() {
             text.push('\n');
         }
-        let mut rows = self.rows[self.trial_rows..].to_vec();
+        let mut rows = self.rows.search.clone();
         if self.finding.is_some() && !table.is_empty() {
             rows.insert(0, ("counts", COUNTS.into()));
         }
         for note in notes {
             rows.push((note.label, note.summary.clone()));
-            rows.extend_from_slice(&note.rows);
+            rows.extend(note.rows.of_trial());
+            rows.extend_from_slice(&note.rows.search);
         }
         text += &rows_text(&rows);
         let output: Vec<&Note> = self.log.iter().filter(|line| !line.process.is_empty()).collect();
@@ -622,7 +630,7 @@ impl Redact for Outcome {
         self.summary.hide(secrets);
         let notes = self.steps.iter_mut().chain(&mut self.log).chain(&mut self.stacks);
         notes.for_each(|note| note.message.hide(secrets));
-        self.rows.iter_mut().for_each(|(_, text)| text.hide(secrets));
+        self.rows.hide(secrets);
         self.further.iter_mut().for_each(|outcome| outcome.hide(secrets));
         self.leads.iter_mut().for_each(|lead| lead.hide(secrets));
         self.facts.iter_mut().for_each(|fact| fact.text.hide(secrets));

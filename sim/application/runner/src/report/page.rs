@@ -155,7 +155,7 @@ impl Outcome {
         );
         let input = self.finding.as_ref().and_then(|finding| finding.diagnosis.input);
         // The page draws these itself.
-        let mut own_rows = self.rows[..self.trial_rows].to_vec();
+        let mut own_rows = self.rows.of_trial();
         own_rows.retain(|(label, _)| ![PLACE, RACE].contains(label));
         json!({
             "title": self.summary, "rows": rows(&own_rows), "race": self.race(),
@@ -179,7 +179,7 @@ impl Outcome {
         let shown = all.filter(|it| it.shows_trial);
         json!({
             "name": name, "verdict": self.verdict.name(), "summary": self.summary,
-            "rows": rows(&self.rows[self.trial_rows..]), "grid": self.totals.grid,
+            "rows": rows(&self.rows.search), "grid": self.totals.grid,
             "classes": self.totals.classes.cells(), "cluster": cluster,
             "trials": shown.map(Outcome::trial_data).collect::<Value>(),
         })

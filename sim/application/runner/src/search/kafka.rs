@@ -52,7 +52,7 @@ pub fn with_cluster(
         (console.line)("deleted the topics and groups that the test created on Kafka");
     }
     let mut outcome = result?;
-    outcome.rows.push(("kafka", cluster));
+    outcome.rows.search.push(("kafka", cluster));
     Ok(outcome)
 }
 
