@@ -298,6 +298,21 @@ impl Search<'_> {
         Ok(attempt)
     }
 
+    /// Returns the reruns of a replacement for the faults of a suspect, if they are acceptable. One
+    /// rerun comes first, because most replacements do not fail.
+    fn try_replacement(
+        &self,
+        baseline: &Baseline,
+        faults: &[Fault],
+        suspect: &Suspect,
+        is_acceptable: impl Fn(&Attempt) -> bool,
+    ) -> Result<Option<Attempt>, SearchError> {
+        if !is_acceptable(&self.attempt_once(baseline, faults, suspect, REDUCING)?) {
+            return Ok(None);
+        }
+        Ok(Some(self.attempt(baseline, faults, suspect, CONFIRMING)?).filter(is_acceptable))
+    }
+
     /// Returns the reruns of the first simpler faults that show the same violation.
     fn reduce(
         &self,
@@ -321,11 +336,8 @@ impl Search<'_> {
                         || (found != Cause::Unknown && [found, Cause::Unknown].contains(&cause))
                 })
             };
-            if is_better(&self.attempt_once(baseline, &simpler, suspect, REDUCING)?) {
-                let attempt = self.attempt(baseline, &simpler, suspect, CONFIRMING)?;
-                if is_better(&attempt) {
-                    return Ok(Some(attempt));
-                }
+            if let Some(attempt) = self.try_replacement(baseline, &simpler, suspect, is_better)? {
+                return Ok(Some(attempt));
             }
         }
         Ok(None)
@@ -428,13 +440,10 @@ impl Search<'_> {
         let earliest = [Fault { after_inputs: 1, last: true, ..fault.clone() }];
         let suspect = &best.failures[0];
         let is_same = |attempt: &Attempt| attempt.always_has_cause(suspect.diagnosis.cause);
-        if earliest[0].parse().is_err()
-            || !is_same(&self.attempt_once(baseline, &earliest, suspect, REDUCING)?)
-        {
+        if earliest[0].parse().is_err() {
             return Ok(best);
         }
-        let attempt = self.attempt(baseline, &earliest, suspect, CONFIRMING)?;
-        Ok(if is_same(&attempt) { attempt } else { best })
+        Ok(self.try_replacement(baseline, &earliest, suspect, is_same)?.unwrap_or(best))
     }
 
     /// Fails if a finding may be due to a key or a lease that had not expired in an outside server.

@@ -1,6 +1,6 @@
 //! Replaces faults that have triggered a race by chance with a fault that forces the same order.
 
-use super::{Attempt, CONFIRMING, REDUCING};
+use super::Attempt;
 use crate::baseline::Baseline;
 use crate::fault::{Action, Fault};
 use crate::results::Suspect;
@@ -27,9 +27,6 @@ impl Search<'_> {
             faults.insert(0, Fault::without_request(Action::Join, process));
         }
         let is_same = |attempt: &Attempt| attempt.always_has_cause(suspect.diagnosis.cause);
-        if !is_same(&self.attempt_once(baseline, &faults, suspect, REDUCING)?) {
-            return Ok(None);
-        }
-        Ok(Some(self.attempt(baseline, &faults, suspect, CONFIRMING)?).filter(is_same))
+        self.try_replacement(baseline, &faults, suspect, is_same)
     }
 }
