@@ -19,10 +19,10 @@ use serde_json::{Map, Value, json};
 use super::Spec;
 
 /// The keys of a scenario, apart from `claims`. The last two are former names.
-const SCENARIO_KEYS: &str = "admin aim app broker client clock cluster conformance consumer \
-    controller defects disk draw fault fault-budget feed group include network phases producer \
-    quorum quota require seed step swarm topic topics transaction transactions violates workload \
-    atlas conduct";
+const SCENARIO_KEYS: &str = "admin aim aim-early-commits app broker client clock cluster \
+    conformance consumer controller defects disk draw fault fault-budget feed group include \
+    network phases producer quorum quota require seed step swarm topic topics transaction \
+    transactions violates workload atlas conduct";
 
 /// Returns the JSON Schema of `seedlog.toml` and of replay files.
 #[must_use]
