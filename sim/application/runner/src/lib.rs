@@ -3,7 +3,7 @@
 //! `spec` reads the options, and `inputs` builds the records. A `trial` connects the application to
 //! a `cluster`, a `source`, a `sink` and each `dependency`, injects faults, and records a history.
 //! It also runs the `queries` of the invariants, and reads the `files` that the application writes.
-//! `search` runs the trials, and `report` words the results, with the place in the user's `code`.
+//! `search` runs the trials, and `report` words their `results`, with the place in the `code`.
 //! `discovery` chooses the topics from a first run, and `obstacle` says why such a run has failed.
 //! `logged_error` picks the error from a log, and `shell` quotes and fills commands.
 //! The `start_cache` makes the starts of the application cheaper, and `resume` continues a search.
@@ -34,6 +34,7 @@ mod process;
 mod queries;
 mod recording;
 mod report;
+mod results;
 mod resume;
 mod search;
 mod secrets;
@@ -54,25 +55,20 @@ use seedlog_judge::{
 };
 
 pub use clock::ClockKind;
-pub use discovery::{
-    Exit, FirstRun, Flow, InputCounts, Question, StubCall, TopicChoice, TopicRole, TopicUse,
-};
+pub use discovery::{Exit, FirstRun, Flow, Question, StubCall, TopicRole};
 pub use doctor::{Capability, capabilities};
 pub use history::{ConnectionOutcome, HostPort, RequestLine, TrialServer};
 pub use logged_error::application_error;
 pub use network::{ConnectionAttempt, ServerKind};
-pub use obstacle::{Obstacle, ObstacleKind, Setting, Step};
+pub use obstacle::{Obstacle, Setting, Step};
 pub use plan::Shard;
 pub use process::catch_termination;
-pub use recording::{RecordingError, is_trial_recording, judge_recording};
-pub use report::{Effects, MergedShards, Outcome, ShardError, ShardResult, merge_shards};
-pub use resume::{InvalidResume, Resume};
+pub use recording::{RecordingError, judge_recording};
+pub use report::{Effects, Outcome, ShardError, merge_shards};
+pub use resume::Resume;
 pub use search::{
     Console, Discovery, FirstRunError, first_run, image_variables, search, try_inputs,
 };
 pub use secrets::SecretDetector;
-pub use spec::{
-    ContainerOptions, SearchOptions, SkippableNames, Spec, StoreOption, Test, skippable_names,
-    test_file_schema,
-};
+pub use spec::{ContainerOptions, Spec, StoreOption, Test, skippable_names, test_file_schema};
 pub use trial::Note;

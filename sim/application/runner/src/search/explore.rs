@@ -11,19 +11,21 @@ use seedlog::collections::CompactSort as _;
 use seedlog_run::delivery::counted;
 
 use super::bugs::Bugs;
-use super::confirm::{Doubtful, InputLimit, Suspect};
+use super::confirm::{Doubtful, InputLimit};
 use super::progress::Progress;
 use super::scheduler::{self, Work};
 use super::sequence::{Batch, Sequence, Startable};
 use super::shrink::has_workload;
-use super::{Finding, Monitor, Results, Search, SearchError, Undecided, lock};
+use super::{Monitor, Search, SearchError, lock};
 use crate::baseline::Baseline;
 use crate::blind_spots::{blind_spots, unjudged_order, untested_rules};
 use crate::claim::{Kind, highest_bound};
+use crate::conclusion::Undecided;
 use crate::coverage::{Coverage, Extent, Status};
 use crate::fault::{Fault, describe_all};
 use crate::plan::{Case, Plan, Position};
 use crate::report::{describe_requests, describe_rounds, number};
+use crate::results::{Finding, Results, Suspect};
 use crate::resume::Resume;
 use crate::trial::{Context, Finished, Job, Miss, Schedule, Seed, State, run_with_faults};
 use crate::undecided::UndecidedReason;
@@ -312,13 +314,13 @@ impl Search<'_> {
         loop {
             let started = Instant::now();
             self.confirm_all(&exploration, suspects, &mut dismissed, &mut results.findings)?;
-            if test.options.keep_going {
+            if test.spec.keep_going {
                 // The budget is for the search.
                 exploration.soft_deadline += started.elapsed();
                 exploration.deadline += started.elapsed();
             }
             let is_found = results.findings.iter().any(|it| it.reruns.reproduced > 0);
-            if !can_search || (is_found && !test.options.keep_going) {
+            if !can_search || (is_found && !test.spec.keep_going) {
                 break;
             }
             suspects = self.run_cases(&exploration, &mut dismissed, results)?;
@@ -432,9 +434,7 @@ impl Search<'_> {
                     dismissed.cases.push(suspect.id());
                     continue;
                 }
-                if test.options.keep_going
-                    && !dismissed.bugs.may_be_new(&suspect, &results.findings)
-                {
+                if test.spec.keep_going && !dismissed.bugs.may_be_new(&suspect, &results.findings) {
                     continue;
                 }
                 let mut failure = lock(&exploration.failure);
@@ -535,7 +535,7 @@ impl Search<'_> {
         dismissed: &mut Dismissed,
         findings: &mut Vec<Finding>,
     ) -> Result<(), SearchError> {
-        let keeps_going = self.context.test.options.keep_going;
+        let keeps_going = self.context.test.spec.keep_going;
         for suspect in suspects {
             let is_wanted = if keeps_going {
                 dismissed.bugs.may_be_new(&suspect, findings)

@@ -4,8 +4,9 @@ use std::cell::Cell;
 
 use seedlog_run::delivery::counted;
 
-use super::{Console, SearchError, Undecided, lock};
+use super::{Console, SearchError, lock};
 use crate::cluster::Kafka;
+use crate::conclusion::Undecided;
 use crate::fault::Fault;
 use crate::report::{Outcome, number};
 use crate::spec::{KafkaOptions, Test};
@@ -51,7 +52,7 @@ pub fn with_cluster(
         (console.line)("deleted the topics and groups that the test created on Kafka");
     }
     let mut outcome = result?;
-    outcome.rows.push(("kafka", cluster));
+    outcome.rows.search.push(("kafka", cluster));
     Ok(outcome)
 }
 

@@ -1,13 +1,11 @@
 //! The phases of a test: the runs without faults (`normal`, with `adapt`, `competition` and
-//! `advice`), the search (`explore`, with its `sequence` and `accounting`), and the confirmation
-//! of a failure (`confirm`).
+//! `advice`), the search (`explore`, with its `sequence`), and the confirmation of a failure
+//! (`confirm`).
 //!
-//! If the `monitor` finds that the
-//! simulated clock does not work, they begin again with the real one (`fallback`). A test without
-//! topics must first `discover` them, for which it may need `topic_names`.
+//! If the `monitor` finds that the simulated clock does not work, they begin again with the real
+//! one (`fallback`). A test without topics must first `discover` them, for which it may need
+//! `topic_names`.
 
-mod accept;
-mod accounting;
 mod adapt;
 mod advice;
 mod budget;
@@ -20,13 +18,10 @@ mod explore;
 mod fallback;
 mod fault_free;
 mod first_run;
-mod health;
 mod kafka;
-mod measure;
 mod monitor;
 mod normal;
 mod progress;
-mod results;
 mod scheduler;
 mod scope;
 mod self_test;
@@ -48,7 +43,7 @@ use crate::baseline::Baseline;
 use crate::blind_spots::describe_container;
 use crate::clock::ClockKind;
 use crate::cluster::Kafka;
-pub use crate::conclusion::Undecided;
+use crate::conclusion::Undecided;
 use crate::coverage::Extent;
 use crate::dependency::{PreparedStore, check_services, postgres_server, prepare_stores};
 use crate::discovery::TopicChoice;
@@ -56,20 +51,15 @@ use crate::fault::Fault;
 use crate::plan::validate;
 use crate::process::{Workspace, lock};
 use crate::report::{Outcome, describe_baseline};
+use crate::results::{Results, Settings, Topics};
 use crate::secrets::Secrets;
 use crate::spec::{DirectServers, Isolation, Test, Totals};
 use crate::trial::{Context, Seed, Shared, run_setup};
 use crate::undecided::ReasonId;
-pub use accept::{failed_call, is_acceptable};
-pub use accounting::Accounting;
-pub use confirm::Suspect;
 pub use error::SearchError;
 use fallback::Fallback;
 pub use first_run::{Discovery, FirstRunError, first_run, image_variables, try_inputs};
-pub use measure::{Measurement, measure};
 use monitor::Monitor;
-pub use monitor::Times;
-pub use results::{BaselineSource, Finding, Reruns, Results, Topics};
 use scheduler::Jobs;
 pub use scope::Skipped;
 pub(crate) use self_test::self_test;
@@ -133,7 +123,7 @@ fn with_isolation(
 ) -> Result<Test, SearchError> {
     let mut test = test.clone();
     let scratch = workspace.directory.join("check");
-    if test.options.has_images() {
+    if test.spec.has_images() {
         check_containers(&scratch).map_err(SearchError::NoContainers)?;
         test.deployments = test.load_images(console.progress, &console.is_interrupted)?;
         test.add_file_secrets();
@@ -203,8 +193,21 @@ pub fn search(
     }
 }
 
+/// Records the results of a test, and returns their report.
+fn conclude(
+    test: &Test,
+    results: Results,
+    is_replay: bool,
+    time: Duration,
+) -> Result<Outcome, SearchError> {
+    if let Some(recorder) = &test.recorder {
+        recorder.add_search(test, &results, is_replay, time);
+    }
+    Ok(Outcome::new(&Settings::of(test), results, is_replay, time)?)
+}
+
 fn lacks_topics(test: &Test) -> bool {
-    test.lacks_inputs() || test.lacks_outputs()
+    test.spec.lacks_inputs() || test.spec.lacks_outputs()
 }
 
 fn run_on_cluster(
@@ -214,13 +217,13 @@ fn run_on_cluster(
     console: &Console<'_>,
     secrets: &RefCell<Secrets>,
 ) -> Result<Outcome, SearchError> {
-    let skipped = &Skipped::parse(&test.options.skip)?;
+    let skipped = &Skipped::parse(&test.spec.skip)?;
     let replayed = is_replay.then(|| replayed_faults(test)).transpose()?;
-    if test.options.exact && (!is_replay || test.options.trial.is_none()) {
+    if test.spec.exact && (!is_replay || test.spec.trial.is_none()) {
         return Err(SearchError::NoRecordedTrial);
-    } else if test.options.exact && test.options.clock == Some(ClockKind::Real) {
+    } else if test.spec.exact && test.spec.clock == Some(ClockKind::Real) {
         return Err(SearchError::ExactOnRealClock);
-    } else if test.debugger.is_some() && test.options.clock == Some(ClockKind::Real) {
+    } else if test.debugger.is_some() && test.spec.clock == Some(ClockKind::Real) {
         return Err(SearchError::DebugOnRealClock);
     }
     let mode = Mode { skipped, replayed, kafka: None, records: keeps_cluster, secrets };
@@ -232,7 +235,7 @@ fn run_on_cluster(
         let undecided = kafka::impossible_fault(cluster, replayed.unwrap_or_default());
         if let Some(undecided) = undecided.or_else(|| kafka::ignored_tables(test)) {
             let results = Results { undecided: vec![undecided], ..Results::default() };
-            return Outcome::new(test, results, is_replay, Duration::ZERO);
+            return conclude(test, results, is_replay, Duration::ZERO);
         }
         run(test, Mode { kafka: Some(cluster), records: false, ..mode }, console)
     })
@@ -288,7 +291,7 @@ fn with_context<T>(
     let direct = DirectServers::new(&test, &brokers, original);
     test.isolation.iter_mut().for_each(|isolation| isolation.direct = direct.clone());
     // The inputs may need what the setup command creates.
-    let first = if test.options.has_setup() { &Test::without_options()? } else { &test };
+    let first = if test.spec.has_setup() { &Test::without_options()? } else { &test };
     let mut inputs = crate::inputs::build(first, &workspace)?;
     let databases = postgres.and_then(seedlog_postgres::Server::created_databases);
     let console = &Console { progress: &progress_with_cleanup(console, databases), ..*console };
@@ -300,7 +303,7 @@ fn with_context<T>(
         test: &test,
         inputs: &inputs.clone(),
         workspace: &workspace,
-        clock: test.options.clock.unwrap_or(ClockKind::Simulated),
+        clock: test.spec.clock.unwrap_or(ClockKind::Simulated),
         seed: Seed::default(),
         stores: &[],
         kafka: None,
@@ -311,7 +314,7 @@ fn with_context<T>(
         first_write: &Mutex::new(None),
     };
     let mut test = test.clone();
-    if test.options.has_setup() {
+    if test.spec.has_setup() {
         test = set_up(&without_stores, &mut stores, console)?;
         inputs = crate::inputs::build(&test, &workspace)?;
     }
@@ -342,7 +345,7 @@ fn set_up(
 fn with_output_files(test: &Test, files: Vec<String>, console: &Console<'_>) -> Test {
     (console.line)(&format!("judging the files that get every input: {}", files.join(", ")));
     let mut test = test.clone();
-    test.options.output_file = files;
+    test.spec.output_file = files;
     test
 }
 
@@ -367,7 +370,7 @@ fn discover_and_test(
         let results =
             Results { undecided, topics: Some(Topics::of(&found.choice)), ..Results::default() };
         // Its replay file must not turn an unconfirmed choice into options.
-        return Outcome::new(context.test, results, mode.replayed.is_some(), started.elapsed());
+        return conclude(context.test, results, mode.replayed.is_some(), started.elapsed());
     }
     found.choice.summary().inspect(|text| (console.line)(&format!("topics: {text}")));
     for question in &found.choice.questions {
@@ -411,11 +414,11 @@ fn test_topics(
     if results.baseline.is_some() && inputs.guessed_framing() != context.inputs.guessed_framing() {
         test.spec.framing = inputs.guessed_framing();
     }
-    test.options.plain_start |= results.needs_plain_start;
+    test.spec.plain_start |= results.needs_plain_start;
     if inputs.is_fixed && !context.inputs.is_fixed {
         test.spec.time_step = Some("100ms".into());
     }
-    Outcome::new(&test, results, mode.replayed.is_some(), started.elapsed())
+    conclude(&test, results, mode.replayed.is_some(), started.elapsed())
 }
 
 /// Runs the phases, and repeats them with the real clock if the default one does not work.
@@ -426,7 +429,7 @@ fn run_with_fallback(
     started: Instant,
 ) -> Result<adapt::Attempt, SearchError> {
     let preparation = started.elapsed();
-    let options = &context.test.options;
+    let options = &context.test.spec;
     let mut result = run_with_cache(context, mode, console, started, preparation);
     if matches!(result, Err(SearchError::Clock(Fallback::Differs))) && context.is_self_contained() {
         (console.line)(&format!(

@@ -14,14 +14,16 @@ use seedlog::collections::{CollectTree as _, CompactSort as _};
 use super::adapt::shows_state;
 use super::advice::{self, rejections};
 use super::scheduler::{self, Jobs, Repetition, Work as _};
-use super::{BaselineSource, Fallback, Results, Search, SearchError, Undecided, lock};
+use super::{Fallback, Search, SearchError, lock};
 use crate::baseline::{Baseline, Timing, Unrepeatable};
 use crate::call::Call;
 use crate::clock::ClockKind;
+use crate::conclusion::Undecided;
 use crate::coverage::Example;
 use crate::fault_free::{expects_fixed_inputs, random_loss, retries_in_vain};
 use crate::history::Destination;
 use crate::obstacle::{Failure, unused_dependency};
+use crate::results::{BaselineSource, Results};
 use crate::rules::names::may_have_state;
 use crate::spec::{Test, Transport};
 use crate::trial::{Context, End, Fatal, Finished, Hint, Seed, run_without_faults};
@@ -71,8 +73,8 @@ fn untestable_reason(test: &Test, baseline: &Baseline, run: &Finished) -> Option
         return Some(Failure::Rejected(format!("no offset was committed, and {error}")));
     } else if let Some(unused) = unused_dependency(test, run) {
         return Some(Failure::Untestable(unused.reason()));
-    } else if !test.options.output_file.is_empty() && baseline.total(&Destination::Sink) == 0 {
-        let names = test.options.output_file.join(" and ");
+    } else if !test.spec.output_file.is_empty() && baseline.total(&Destination::Sink) == 0 {
+        let names = test.spec.output_file.join(" and ");
         return Some(Failure::Untestable(
             ReasonId::EmptyOutputFile.with(format!("no input reached {names}; check output-file")),
         ));
@@ -98,7 +100,7 @@ fn has_cleaned_up(run: &Finished) -> bool {
 
 /// Attributes a failure to start to the simulated clock, until the real one fails too.
 pub(super) fn search_error(context: &Context<'_>, fatal: Fatal) -> SearchError {
-    let may_fall_back = context.clock.is_simulated() && context.test.options.clock.is_none();
+    let may_fall_back = context.clock.is_simulated() && context.test.spec.clock.is_none();
     if may_fall_back && fatal.may_be_due_to_clock() {
         return Fallback::CannotStart(fatal.to_string()).into();
     }
@@ -130,7 +132,7 @@ impl Search<'_> {
     /// Returns two runs. If one has the real clock, it comes first.
     fn run_twice(&self) -> Result<Vec<Finished>, SearchError> {
         let Context { test, clock, .. } = *self.context;
-        let mut runs = self.run_with_clock(clock, 2)?;
+        let mut runs = self.run_with_seeds(clock, 0..2)?;
         if let Some(path) = randomly_named_files(&runs)
             && self.context.is_self_contained()
         {
@@ -141,7 +143,7 @@ impl Search<'_> {
             // These runs may have met the files that an earlier test left with the same seeds.
             lock(&self.monitor.normal_runs).clear();
             self.context.shared.use_host();
-            runs = self.run_with_clock(clock, 2)?;
+            runs = self.run_with_seeds(clock, 0..2)?;
         }
         let is_decided = |run: &Finished| {
             lacks_server(run)
@@ -151,8 +153,8 @@ impl Search<'_> {
         };
         let has_settled = runs.iter().any(|run| run.end == End::Settled);
         // The search that has recorded a trial has compared the clocks.
-        let is_compared = self.is_replay && test.options.trial.is_some() && has_settled;
-        let may_change_clock = test.options.clock.is_none() && !test.options.exact;
+        let is_compared = self.is_replay && test.spec.trial.is_some() && has_settled;
+        let may_change_clock = test.spec.clock.is_none() && !test.spec.exact;
         // The real clock cannot skip a step's long wait.
         let fits_real_time = test.step_layout().wait <= test.idle;
         let can_compare = clock.is_simulated() && may_change_clock && fits_real_time;
@@ -171,16 +173,7 @@ impl Search<'_> {
         Ok(runs)
     }
 
-    /// Runs the application several times. One at a time, it stops after a failure.
-    pub(super) fn run_with_clock(
-        &self,
-        clock: ClockKind,
-        times: usize,
-    ) -> Result<Vec<Finished>, SearchError> {
-        self.run_with_seeds(clock, 0..times)
-    }
-
-    /// Does the same with the seeds that have some indexes.
+    /// Runs the application once for each index of a seed. One at a time, it stops after a failure.
     pub(super) fn run_with_seeds(
         &self,
         clock: ClockKind,
@@ -233,7 +226,7 @@ impl Search<'_> {
     /// Returns whether a single run settles. With the simulated clock, a failure takes seconds.
     pub(super) fn probe(&self, results: &mut Results) -> Result<bool, SearchError> {
         lock(&self.monitor.normal_runs).clear();
-        let runs = self.run_with_clock(self.context.clock, 1)?;
+        let runs = self.run_with_seeds(self.context.clock, 0..1)?;
         if self.finds_violation()? {
             return Ok(false);
         }
@@ -283,7 +276,7 @@ impl Search<'_> {
             let has_loss = random_loss(&lock(&self.monitor.normal_runs), &scope).is_some();
             if !has_loss && simulated.end == End::Settled && !self.differ(&control, simulated) {
                 self.note_failure(ReasonId::FailedOnceWithoutFaults.with(DIFFERED_ONCE));
-                *runs = self.run_with_clock(self.context.clock, 2)?;
+                *runs = self.run_with_seeds(self.context.clock, 0..2)?;
             }
         }
         Ok(())

@@ -11,7 +11,7 @@ pub fn prepare(
     context: &Context<'_>,
     console: &Console<'_>,
 ) -> Result<Option<StartCache>, SearchError> {
-    if context.test.options.plain_start {
+    if context.test.spec.plain_start {
         return Ok(None);
     }
     let Some(mut cache) = StartCache::new(context.test, &context.workspace.directory) else {
@@ -44,7 +44,7 @@ impl Search<'_> {
     /// Runs the plain command once, without faults.
     pub(super) fn run_plain(&self, clock: ClockKind) -> Result<Option<Finished>, SearchError> {
         let context = &Context { start_cache: None, ..*self.context };
-        Ok(Search { context, ..*self }.run_with_clock(clock, 1)?.pop())
+        Ok(Search { context, ..*self }.run_with_seeds(clock, 0..1)?.pop())
     }
 
     /// Fails if the plain command works, and gives another result than the first of some runs.

@@ -22,25 +22,22 @@ use seedlog::message::Api;
 
 pub use self::control::{Doubtful, InputLimit};
 pub use self::first::FirstReproduction;
-use super::accept::Acceptance;
-use super::accounting::{Accounting, JudgedTrial};
-use super::measure::Measurement;
 use super::scheduler::{self, Jobs, Repetition};
 use super::shrink::{has_workload, shortened};
-use super::{Fallback, Finding, Reruns, Search, SearchError, lock};
+use super::{Fallback, Search, SearchError, lock};
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::clock::{ClockKind, Conditions};
 use crate::code::{Code, Threads};
 use crate::coverage::{Coverage, Example};
-use crate::diagnosis::{Cause, Diagnosis};
-use crate::fault::{Action, Fault, InputState, Target, When, describe_all};
+use crate::diagnosis::Cause;
+use crate::fault::{Action, Fault, InputState, Target, When};
 use crate::pace::Pace;
 use crate::plan::{Case, Position, states_at_kill};
 use crate::report::describe_rounds;
+use crate::results::{Accounting, Finding, JudgedTrial, Reruns, Suspect};
 use crate::spec::Test;
 use crate::trial::{self, Context, End, Finished, Job, Seed, State, run_with_faults};
-use crate::undecided::{ReasonId, UndecidedReason};
 use crate::verdict::{Violation, judge};
 
 const RERUNS: usize = 3;
@@ -48,44 +45,6 @@ const RERUNS: usize = 3;
 const REAL_WORKLOAD_TIME: Duration = Duration::from_mins(10);
 const CONFIRMING: &str = "confirming the failure";
 const REDUCING: &str = "reducing the failure";
-
-/// A violation that has not been confirmed.
-#[derive(Clone)]
-pub struct Suspect {
-    pub diagnosis: Diagnosis,
-    pub example: Example,
-    pub found_after: Duration,
-    /// That of the example's round.
-    pub measurement: Measurement,
-    pub acceptance: Acceptance,
-    /// Whether its faults were drawn at random, so that most of them play no part.
-    pub is_chain: bool,
-}
-
-impl Suspect {
-    /// Returns whether the user tolerates it, by an entry or by its cause.
-    pub fn is_skipped_by(&self, causes: &[Cause]) -> bool {
-        self.acceptance.is_complete() || self.diagnosis.is_skipped_by(causes)
-    }
-
-    pub fn describe_unconfirmed(&self) -> UndecidedReason {
-        let hint = if self.example.trial.history.clock.is_simulated() {
-            "; if the simulated clock has caused that, pass --clock real"
-        } else {
-            ""
-        };
-        ReasonId::NotReproduced.with(format!(
-            "in one trial, {} after {}, and no rerun has confirmed it{hint}",
-            self.diagnosis.summary,
-            describe_all(self.example.faults())
-        ))
-    }
-
-    /// Returns the number of its case.
-    pub fn id(&self) -> usize {
-        self.example.trial.rounds.get(self.example.round).map_or(0, |round| round.job.id)
-    }
-}
 
 /// Splits the faults of a replay file into its rounds. There is at least one.
 fn rounds_of(faults: &[Fault], id: usize) -> VecDeque<Job> {
@@ -162,15 +121,15 @@ impl Attempt {
 
 impl Search<'_> {
     fn reruns(&self) -> usize {
-        self.context.test.options.reruns.map_or(RERUNS, |count| count.get().into())
+        self.context.test.spec.reruns.map_or(RERUNS, |count| count.get().into())
     }
 
     /// Returns the conditions of the rerun with some index.
     fn conditions(&self, index: usize) -> Conditions {
         let test = self.context.test;
-        let test_seed = test.options.schedule_seed.unwrap_or(self.scope().seed);
+        let test_seed = test.spec.schedule_seed.unwrap_or(self.scope().seed);
         // The recorded trial was a rerun too, and a replay needs other seeds.
-        let recorded = test.options.trial.as_ref().map_or(0, |trial| trial.seed);
+        let recorded = test.spec.trial.as_ref().map_or(0, |trial| trial.seed);
         let seed = Seed::of_rerun(test_seed.wrapping_add(recorded.into()), index);
         Conditions { seed: seed.0, is_rerun: true, repeats_loss: test.repeats_loss }
     }
@@ -189,7 +148,7 @@ impl Search<'_> {
     ) -> JudgedTrial<'t> {
         let accounting = Accounting {
             baseline,
-            accepted: &self.context.test.options.accept,
+            accepted: &self.context.test.spec.accept,
             skipped: &self.skipped.causes,
             elapsed: self.started.elapsed(),
         };
@@ -339,6 +298,21 @@ impl Search<'_> {
         Ok(attempt)
     }
 
+    /// Returns the reruns of a replacement for the faults of a suspect, if they are acceptable. One
+    /// rerun comes first, because most replacements do not fail.
+    fn try_replacement(
+        &self,
+        baseline: &Baseline,
+        faults: &[Fault],
+        suspect: &Suspect,
+        is_acceptable: impl Fn(&Attempt) -> bool,
+    ) -> Result<Option<Attempt>, SearchError> {
+        if !is_acceptable(&self.attempt_once(baseline, faults, suspect, REDUCING)?) {
+            return Ok(None);
+        }
+        Ok(Some(self.attempt(baseline, faults, suspect, CONFIRMING)?).filter(is_acceptable))
+    }
+
     /// Returns the reruns of the first simpler faults that show the same violation.
     fn reduce(
         &self,
@@ -362,11 +336,8 @@ impl Search<'_> {
                         || (found != Cause::Unknown && [found, Cause::Unknown].contains(&cause))
                 })
             };
-            if is_better(&self.attempt_once(baseline, &simpler, suspect, REDUCING)?) {
-                let attempt = self.attempt(baseline, &simpler, suspect, CONFIRMING)?;
-                if is_better(&attempt) {
-                    return Ok(Some(attempt));
-                }
+            if let Some(attempt) = self.try_replacement(baseline, &simpler, suspect, is_better)? {
+                return Ok(Some(attempt));
             }
         }
         Ok(None)
@@ -469,13 +440,10 @@ impl Search<'_> {
         let earliest = [Fault { after_inputs: 1, last: true, ..fault.clone() }];
         let suspect = &best.failures[0];
         let is_same = |attempt: &Attempt| attempt.always_has_cause(suspect.diagnosis.cause);
-        if earliest[0].parse().is_err()
-            || !is_same(&self.attempt_once(baseline, &earliest, suspect, REDUCING)?)
-        {
+        if earliest[0].parse().is_err() {
             return Ok(best);
         }
-        let attempt = self.attempt(baseline, &earliest, suspect, CONFIRMING)?;
-        Ok(if is_same(&attempt) { attempt } else { best })
+        Ok(self.try_replacement(baseline, &earliest, suspect, is_same)?.unwrap_or(best))
     }
 
     /// Fails if a finding may be due to a key or a lease that had not expired in an outside server.
@@ -486,7 +454,7 @@ impl Search<'_> {
         finding: &Finding,
     ) -> Result<(), SearchError> {
         if !self.context.clock.is_simulated()
-            || self.context.test.options.clock.is_some()
+            || self.context.test.spec.clock.is_some()
             || !finding.trial.history.has_outside_server
             || has_long(&finding.faults)
         {

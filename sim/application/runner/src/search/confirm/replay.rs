@@ -4,14 +4,16 @@ use seedlog_run::delivery::counted;
 
 use super::{CONFIRMING, Doubtful, Planned, finding, has_result, rounds_of};
 use crate::baseline::Baseline;
+use crate::conclusion::Undecided;
 use crate::coverage::{Coverage, Example};
 use crate::extra_success::ExtraSuccess;
 use crate::fault::{Fault, describe_all};
 use crate::inventory::Inventory;
 use crate::plan::{Plan, Scope, Shard, at_corresponding_calls, in_transaction, states_at_kill};
 use crate::report::number;
+use crate::results::{Finding, Results};
 use crate::search::kafka::PAUSE_CAVEAT;
-use crate::search::{Finding, Results, Search, SearchError, Undecided};
+use crate::search::{Search, SearchError};
 use crate::trial::{End, Finished};
 use crate::undecided::ReasonId;
 use crate::verdict::Violation;
@@ -76,7 +78,7 @@ impl Search<'_> {
             recorded.map(|trial| Series { faults: faults.to_vec(), trials: vec![trial] }),
         );
         let has_failed = all.iter().any(|series| self.violation(baseline, series).is_some());
-        if !has_failed && !self.context.test.options.exact {
+        if !has_failed && !self.context.test.spec.exact {
             // A changed application need not send the requests of that trial.
             all.retain(|series| !self.is_in_vain(baseline, series));
             all.iter_mut().for_each(|series| series.faults = series.trials[0].planned_faults());
@@ -110,7 +112,7 @@ impl Search<'_> {
         // A violation that the user has skipped may well end its trial early.
         let mut unexplained = all.iter().filter(|series| !self.is_tolerated(baseline, series));
         results.undecided.extend(unexplained.find_map(Series::undecided));
-        if self.context.test.options.exact && !is_recorded_trial {
+        if self.context.test.spec.exact && !is_recorded_trial {
             let reason = "the trial differs from the recorded one, and has no failure; to check a \
                           fix, replay without --exact";
             results.undecided.insert(0, Undecided::new(ReasonId::TrialDiffers.with(reason)));
@@ -127,7 +129,7 @@ impl Search<'_> {
     ) -> Result<Option<Finding>, SearchError> {
         let Some(violation) = self.violation(baseline, series) else { return Ok(None) };
         let Series { faults, trials } = series;
-        let options = &self.context.test.options;
+        let options = &self.context.test.spec;
         let mut attempt = if options.exact
             || (is_recorded_trial && options.reruns.is_none())
             || trials.len() >= self.reruns()

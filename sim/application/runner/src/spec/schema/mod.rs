@@ -16,13 +16,13 @@ use schemars::generate::SchemaSettings;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use super::{SearchOptions, Spec};
+use super::Spec;
 
 /// The keys of a scenario, apart from `claims`. The last two are former names.
-const SCENARIO_KEYS: &str = "admin aim app broker client clock cluster conformance consumer \
-    controller defects disk draw fault fault-budget feed group include network phases producer \
-    quorum quota require seed step swarm topic topics transaction transactions violates workload \
-    atlas conduct";
+const SCENARIO_KEYS: &str = "admin aim aim-early-commits app broker client clock cluster \
+    conformance consumer controller defects disk draw fault fault-budget feed group include \
+    network phases producer quorum quota require seed step swarm topic topics transaction \
+    transactions violates workload atlas conduct";
 
 /// Returns the JSON Schema of `seedlog.toml` and of replay files.
 #[must_use]
@@ -83,7 +83,7 @@ impl Table {
 
     /// Adds a key for each option of `sim test` that a file can have.
     fn options(self) -> Table {
-        let command = SearchOptions::augment_args(Spec::augment_args(Command::new("test")));
+        let command = Spec::augment_args(Command::new("test"));
         let options = command.get_arguments().filter(|option| option.get_id() != "no_isolation");
         options.fold(self, |table, option| {
             let name = option.get_id().as_str().replace('_', "-");
