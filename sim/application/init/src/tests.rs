@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use seedlog_runner::{Discovery, Flow, Note, TopicRole};
+use seedlog_runner::{DiscoveredRole, Discovery, Flow, Note};
 
 use crate::draft::{Draft, marked_line};
 use crate::feed::{COUNT, Feed};
@@ -314,7 +314,7 @@ fn file_after(flows: Vec<Flow>) -> String {
         Planner::new(Context { options, repository, spring, inherited, project: None });
     let mut found = Discovery::default();
     found.topics.roles =
-        flows.iter().map(|flow| (flow.origin.clone(), TopicRole::Untested)).collect();
+        flows.iter().map(|flow| (flow.origin.clone(), DiscoveredRole::Untested)).collect();
     found.run.flows = flows;
     found.run.dependencies.insert("PostgreSQL".into());
     while planner.observe(found.clone()) {

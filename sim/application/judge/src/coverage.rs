@@ -278,6 +278,8 @@ pub struct Coverage {
     pub inventory: Inventory,
     pub unknown_write: Option<TrialDoubt>,
     pub incomplete_broadcast: Option<TrialDoubt>,
+    /// The first trial without faults that has stalled. No entry of the plan would show it.
+    pub stalled_without_faults: Option<Example>,
     pub dead_end: Option<DeadEnd>,
     /// The first trial whose check failed at rest without proving a violation.
     pub failed_check: Option<Example>,
@@ -582,6 +584,9 @@ impl Coverage {
             let example = || Example { trial: trial.clone(), round: index };
             if let Status::Stalled(_) = status {
                 self.stalled_trials += 1;
+                if index == 0 && round.job.id == Job::UNPLANNED {
+                    self.stalled_without_faults.get_or_insert_with(example);
+                }
                 // Show an essential case if one has stalled, or else the first.
                 if is_required || self.stalled.is_none() {
                     self.stalled = Some(example());

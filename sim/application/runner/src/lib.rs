@@ -55,7 +55,7 @@ use seedlog_judge::{
 };
 
 pub use clock::ClockKind;
-pub use discovery::{Exit, FirstRun, Flow, Question, StubCall, TopicRole};
+pub use discovery::{DiscoveredRole, Exit, FirstRun, Flow, Question, StubCall};
 pub use doctor::{Capability, capabilities};
 pub use history::{ConnectionOutcome, HostPort, RequestLine, TrialServer};
 pub use logged_error::application_error;

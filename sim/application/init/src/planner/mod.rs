@@ -5,7 +5,7 @@ mod write;
 
 use std::collections::{BTreeSet, VecDeque};
 
-use seedlog_runner::{Discovery, Effects, FirstRun, FirstRunError, Question, TopicRole};
+use seedlog_runner::{DiscoveredRole, Discovery, Effects, FirstRun, FirstRunError, Question};
 
 pub use self::gaps::{Gap, TypedInput};
 use crate::feed::{Feed, OPTION};
@@ -182,7 +182,8 @@ impl<'a> Planner<'a> {
             return;
         }
         let mut inputs = found.topics.inputs.clone();
-        let untested = found.topics.roles.iter().filter(|topic| *topic.1 == TopicRole::Untested);
+        let untested =
+            found.topics.roles.iter().filter(|topic| *topic.1 == DiscoveredRole::Untested);
         inputs.extend(untested.map(|topic| topic.0.clone()));
         inputs.sort_by_key(|topic| !has_word(topic, "create created new placed"));
         self.feeds = inputs.iter().map(|topic| self.topic_feed(topic)).collect();

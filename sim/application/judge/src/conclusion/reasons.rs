@@ -17,17 +17,16 @@ pub fn undecided_by_coverage(coverage: &Coverage) -> Option<Undecided> {
     let essential = coverage.entries.iter().filter(|entry| entry.is_required());
     let missing: Vec<&Entry> = essential.filter(|entry| !entry.status.is_covered()).collect();
     let is_stalled = |entry: &&Entry| matches!(entry.status, Status::Stalled(_));
+    if let Some(example) = &coverage.stalled_without_faults {
+        let reason = why_stalled(example).prefixed("in a further trial without faults, ");
+        return Some(Undecided { example: Some(example.clone()), ..Undecided::new(reason) });
+    }
     // With more than a quarter stalled, the covered faults are not representative.
     if let Some(example) = &coverage.stalled
         && (coverage.stalled_trials * 3 > covered || missing.iter().any(is_stalled))
     {
-        let reason = match &example.trial.end {
-            End::Stalled(reason) => reason.clone(),
-            End::Aborted(progress) => ReasonId::OutOfTime.with(progress),
-            End::Settled => ReasonId::InputsNotJudged.with("some inputs could not be judged"),
-        };
         let stalled = counted(coverage.stalled_trials, "trial");
-        let reason = reason
+        let reason = why_stalled(example)
             .prefixed(&format!("{stalled} stalled; after {}, ", describe_all(example.faults())));
         return Some(Undecided { example: Some(example.clone()), ..Undecided::new(reason) });
     }
@@ -76,6 +75,14 @@ pub fn undecided_by_coverage(coverage: &Coverage) -> Option<Undecided> {
     let first = missing.first().filter(|_| example.is_none());
     let faults = first.map(|entry| entry.case.faults.clone()).unwrap_or_default();
     Some(Undecided { example, faults, ..Undecided::new(reason) })
+}
+
+fn why_stalled(example: &Example) -> UndecidedReason {
+    match &example.trial.end {
+        End::Stalled(reason) => reason.clone(),
+        End::Aborted(progress) => ReasonId::OutOfTime.with(progress),
+        End::Settled => ReasonId::InputsNotJudged.with("some inputs could not be judged"),
+    }
 }
 
 /// Returns a reason if a trial had an unknown write, or inputs ended in a topic of unknown purpose.

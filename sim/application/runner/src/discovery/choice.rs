@@ -33,7 +33,7 @@ pub(super) fn has_topic(values: &[String], topic: &str) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 #[non_exhaustive]
-pub enum TopicRole {
+pub enum DiscoveredRole {
     Input,
     Output,
     /// The application writes and consumes it.
@@ -52,11 +52,11 @@ pub enum TopicRole {
     Other,
 }
 
-impl TopicRole {
+impl DiscoveredRole {
     fn label(self) -> &'static str {
-        if self == TopicRole::Failures {
+        if self == DiscoveredRole::Failures {
             "retries or errors"
-        } else if self == TopicRole::Reference {
+        } else if self == DiscoveredRole::Reference {
             "reference data (left empty)"
         } else {
             self.into()
@@ -73,7 +73,7 @@ pub struct TopicChoice {
     pub ignored: Vec<String>,
     /// The other topics that must exist.
     pub declared: Vec<String>,
-    pub roles: BTreeMap<String, TopicRole>,
+    pub roles: BTreeMap<String, DiscoveredRole>,
     pub questions: Vec<Question>,
     /// Whether a test can go on with these topics.
     pub(crate) is_usable: bool,
@@ -112,20 +112,20 @@ pub(super) struct Evidence<'a> {
 
 impl Evidence<'_> {
     /// Returns the role of a topic that must not get inputs to find that out.
-    pub fn known_role(self, name: &str, topic: &TopicUse) -> Option<TopicRole> {
+    pub fn known_role(self, name: &str, topic: &TopicUse) -> Option<DiscoveredRole> {
         let Evidence { given, run } = self;
         Some(if has_topic(given.inputs.as_deref().unwrap_or_default(), name) {
-            TopicRole::Input
+            DiscoveredRole::Input
         } else if has_topic(&given.outputs, name) {
-            TopicRole::Output
+            DiscoveredRole::Output
         } else if has_topic(&given.preloaded, name) {
-            TopicRole::Preloaded
+            DiscoveredRole::Preloaded
         } else if has_topic(&given.ignored, name) && (topic.is_written || !run.reads(name)) {
-            TopicRole::Ignored
+            DiscoveredRole::Ignored
         } else if topic.kind == TopicKind::Internal {
-            TopicRole::Internal
+            DiscoveredRole::Internal
         } else if topic.requests.is_created && run.is_own_retry(name) {
-            TopicRole::Failures
+            DiscoveredRole::Failures
         } else {
             return None;
         })
@@ -145,7 +145,7 @@ impl Evidence<'_> {
             && !(flow.has_own_results || flow.has_other_effects || flow.diverted > 0)
     }
 
-    fn role(self, name: &str, topic: &TopicUse) -> TopicRole {
+    fn role(self, name: &str, topic: &TopicUse) -> DiscoveredRole {
         let run = self.run;
         let flow = run.flow(name);
         let is_downstream = run.is_downstream(name);
@@ -156,21 +156,21 @@ impl Evidence<'_> {
             && !topic.has_tokens
             && !flow.is_some_and(Flow::has_outputs)
         {
-            TopicRole::Ignored
+            DiscoveredRole::Ignored
         } else if (topic.kind == TopicKind::Failures && (is_downstream || !run.reads(name)))
             || (run.is_own_retry(name) && !flow.is_some_and(|flow| run.has_final_outputs(flow)))
         {
-            TopicRole::Failures
+            DiscoveredRole::Failures
         } else if is_downstream && topic.is_subscribed {
-            TopicRole::Intermediate
+            DiscoveredRole::Intermediate
         } else if is_downstream || !run.reads(name) {
-            TopicRole::Other
+            DiscoveredRole::Other
         } else if flow.is_some_and(|flow| self.is_reference(topic, flow)) {
-            TopicRole::Reference
+            DiscoveredRole::Reference
         } else if flow.is_some_and(|flow| flow.has_outputs() || !run.has_outputs()) {
-            TopicRole::Input
+            DiscoveredRole::Input
         } else {
-            TopicRole::Untested
+            DiscoveredRole::Untested
         }
     }
 
@@ -200,7 +200,7 @@ impl TopicChoice {
         };
         let mut flows = Vec::from_iter(&run.flows);
         flows.retain(|flow| {
-            choice.roles.get(&flow.origin).is_none_or(|role| *role == TopicRole::Input)
+            choice.roles.get(&flow.origin).is_none_or(|role| *role == DiscoveredRole::Input)
         });
         let is_working = flows.iter().any(|flow| flow.has_outputs());
         // The runs without faults can try other inputs, if they know where to look for outputs.
@@ -215,25 +215,26 @@ impl TopicChoice {
             flows.retain(|flow| flow.has_outputs());
             choice.add_outputs(evidence, &flows);
         }
-        choice.ignored = choice.with_role(TopicRole::Ignored);
+        choice.ignored = choice.with_role(DiscoveredRole::Ignored);
         choice.add_declared(plan, run);
         choice
     }
 
-    fn with_role(&self, wanted: TopicRole) -> Vec<String> {
+    fn with_role(&self, wanted: DiscoveredRole) -> Vec<String> {
         let topics = self.roles.iter().filter(|(_, role)| **role == wanted);
         topics.map(|(name, _)| name.clone()).collect()
     }
 
     fn add_inputs(&mut self, evidence: Evidence<'_>) {
         let run = evidence.run;
-        for name in self.with_role(TopicRole::Input) {
+        for name in self.with_role(DiscoveredRole::Input) {
             let topic = &run.topics[&name];
             let has_one_partition = !topic.is_subscribed && topic.fetched_partitions == [0].into();
             self.inputs.push(if has_one_partition { format!("{name}:1") } else { name });
         }
         self.questions.extend(evidence.pattern_question());
-        for topic in self.with_role(TopicRole::Untested).into_iter().filter(|_| self.is_usable) {
+        for topic in self.with_role(DiscoveredRole::Untested).into_iter().filter(|_| self.is_usable)
+        {
             let inputs = self.inputs.clone();
             self.questions.push(match run.flow(&topic) {
                 Some(_) => Question::Untested { topic, inputs },
@@ -245,12 +246,12 @@ impl TopicChoice {
     fn add_outputs(&mut self, Evidence { given, run }: Evidence<'_>, flows: &[&Flow]) {
         let mut outputs = BTreeSet::new();
         for flow in flows {
-            let results = |role: TopicRole| {
+            let results = |role: DiscoveredRole| {
                 Vec::from_iter(
                     flow.results.iter().filter(|name| self.roles.get(*name) == Some(&role)),
                 )
             };
-            let mut last = results(TopicRole::Other);
+            let mut last = results(DiscoveredRole::Other);
             let is_all_copied =
                 flow.copied == flow.sent && !last.iter().any(|name| Rule::ResultName.matches(name));
             let is_doubtful = match last.len() {
@@ -260,14 +261,14 @@ impl TopicChoice {
                 _ => false,
             };
             if is_doubtful && last.is_empty() {
-                last = results(TopicRole::Intermediate);
+                last = results(DiscoveredRole::Intermediate);
             }
             self.questions.extend(last.first().filter(|_| is_doubtful).map(|topic| {
                 Question::MayBeDeadLetters { origin: flow.origin.clone(), topic: (*topic).clone() }
             }));
             outputs.extend(last.into_iter().cloned());
         }
-        self.roles.extend(outputs.iter().map(|name| (name.clone(), TopicRole::Output)));
+        self.roles.extend(outputs.iter().map(|name| (name.clone(), DiscoveredRole::Output)));
         self.outputs = outputs.into_iter().collect();
         self.is_usable &= !self.outputs.is_empty()
             || given.has_check
@@ -283,7 +284,7 @@ impl TopicChoice {
     }
 
     fn add_declared(&mut self, plan: &Plan, run: &FirstRun) {
-        use TopicRole::{Input, Internal, Output, Preloaded};
+        use DiscoveredRole::{Input, Internal, Output, Preloaded};
         for (name, topic) in &run.topics {
             let is_needed = run.reads(name) || topic.is_missing || plan.has_topic(name);
             let exists = matches!(self.roles[name], Input | Output | Preloaded | Internal);
@@ -304,15 +305,15 @@ impl TopicChoice {
         self.questions.retain(|question| {
             let Question::Untested { topic, .. } = question else { return true };
             if seen.written.contains(topic) {
-                self.roles.insert(topic.clone(), TopicRole::Failures);
+                self.roles.insert(topic.clone(), DiscoveredRole::Failures);
             }
             !seen.written.contains(topic)
         });
         for topic in seen.requested.difference(&seen.written) {
-            let is_known = self.roles.get(topic).is_some_and(|role| *role != TopicRole::Other);
+            let is_known = self.roles.get(topic).is_some_and(|role| *role != DiscoveredRole::Other);
             if !is_known && !names::is_retry_of(topic, self.inputs.iter().map(String::as_str)) {
                 let inputs = self.inputs.clone();
-                self.roles.insert(topic.clone(), TopicRole::Untested);
+                self.roles.insert(topic.clone(), DiscoveredRole::Untested);
                 self.questions.push(Question::Late { topic: topic.clone(), inputs });
             }
         }
@@ -347,7 +348,8 @@ impl TopicChoice {
 
     /// Returns how the choice may have caused a failure without faults.
     pub(crate) fn hint(&self) -> Option<String> {
-        let empty = [TopicRole::Reference, TopicRole::Untested].map(|role| self.with_role(role));
+        let empty =
+            [DiscoveredRole::Reference, DiscoveredRole::Untested].map(|role| self.with_role(role));
         if let Some(topic) = empty.iter().flatten().next() {
             return Some(format!("if it looks records up in {topic}, pass --preload {topic}=FILE"));
         }

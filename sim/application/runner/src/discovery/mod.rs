@@ -13,7 +13,7 @@ mod question;
 #[cfg(test)]
 mod tests;
 
-pub use choice::{Given, TopicChoice, TopicRole, TopicsSeen};
+pub use choice::{DiscoveredRole, Given, TopicChoice, TopicsSeen};
 pub use first_run::{Exit, FirstRun, StubCall};
 pub use flow::Flow;
 pub use guesses::Guesses;

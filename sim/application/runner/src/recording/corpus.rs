@@ -116,10 +116,11 @@ fn remove_output(baseline: &Baseline, trial: &mut Finished, choice: Index) -> bo
 fn an_accepted_copy_needs_its_output_although_another_was_refused() {
     let case = CASES.iter().find(|case| case.name == "copies-refusal-in-response-fixed").unwrap();
     let decisions = Destination::Table("decisions".into());
-    // Copy 18 was refused in this trial, and copy 20 in the runs without faults.
-    for input in [19, 20] {
+    // In trial 4, copy 18 was refused, and copy 20 in the runs without faults. Trial 2 has no
+    // fault, and so no entry in the plan.
+    for (id, input) in [(4, 19), (4, 20), (2, 4)] {
         let outcome = case.recording.judge(&|_, trial| {
-            if trial.id == 4 {
+            if trial.id == id {
                 assert!(trial.history.inputs_mut()[input].rows.remove(&decisions).is_some());
             }
         });
