@@ -186,12 +186,10 @@ fn the_cluster_responds_to_the_reset_command() {
 #[test]
 #[cfg(target_os = "linux")]
 fn the_report_names_another_address_that_the_application_uses() {
-    let elsewhere = std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free");
-    let port = elsewhere.local_addr().expect("it is bound").port();
-    let command = format!("bash -c 'exec 3<>/dev/tcp/127.0.0.1/{port}; sleep 60'");
-    let (code, output) = finish(start(&directory("peers"), &["--budget", "5s", "--", &command]));
-    let expected = format!("tried localhost:{port}");
-    assert!(code == Some(3) && output.contains(&expected), "{output}");
+    // A port that the kernel chooses could be one of the trial's own, which begin at 33000.
+    let command = "bash -c 'exec 3<>/dev/tcp/127.0.0.1/20123; sleep 60'";
+    let (code, output) = finish(start(&directory("peers"), &["--budget", "5s", "--", command]));
+    assert!(code == Some(3) && output.contains("tried localhost:20123"), "{output}");
 }
 
 #[test]

@@ -31,8 +31,7 @@ impl Facts<'_> {
             matches!(&self.run.end, End::Stalled(reason) if reason.id == ReasonId::NoOutput);
         let step = Step::plain(format!(
             "the test cannot tell results in {topic} from inputs; configure another topic for \
-             them, or send the inputs with --input-http; if those records are retries, give it a \
-             valid input"
+             them; if those records are retries, give it a valid input"
         ));
         (lacks_output && topics.all(|other| other == topic)).then(|| ObstacleKind::Input.with(step))
     }

@@ -153,10 +153,10 @@ const INVALID: &[(&str, &str)] = &[
     ),
     (
         "\"one\\nkey\" = 1",
-        "s.toml:1: one key: unknown key; one of: admin, aim, app, broker, claims, client, clock, \
-         cluster, conformance, consumer, controller, defects, disk, draw, fault, fault-budget, \
-         feed, group, include, network, phases, producer, quorum, quota, require, seed, step, \
-         swarm, topic, topics, transaction, transactions, violates, workload",
+        "s.toml:1: one key: unknown key; one of: admin, aim, aim-early-commits, app, broker, \
+         claims, client, clock, cluster, conformance, consumer, controller, defects, disk, draw, \
+         fault, fault-budget, feed, group, include, network, phases, producer, quorum, quota, \
+         require, seed, step, swarm, topic, topics, transaction, transactions, violates, workload",
     ),
     (
         "[[step]]\ndo = \"release late\"",
