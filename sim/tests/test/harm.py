@@ -106,10 +106,10 @@ while True:
             time.sleep(1)
             consumer.seek(TopicPartition("orders", message.partition(), 3))
             continue
-        if mode == "answers-in-input":
-            if b"answer" not in message.value():
-                answer = json.dumps({"answer": json.loads(message.value())})
-                producer.produce("orders", answer, on_delivery=on_delivery)
+        if mode == "results-in-input":
+            if b"result" not in message.value():
+                result = json.dumps({"result": json.loads(message.value())})
+                producer.produce("orders", result, on_delivery=on_delivery)
             continue
         for invoice in invoices(json.loads(message.value())):
             value = json.dumps(invoice)

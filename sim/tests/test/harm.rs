@@ -120,7 +120,7 @@ fn an_input_without_an_output_needs_its_own_statement() {
 #[test]
 fn results_in_the_input_topic_are_not_blamed_on_the_input() {
     let Some(directory) = &project("own-input") else { return };
-    let result = test(directory, "answers-in-input", SHORT_SEARCH, &[]);
+    let result = test(directory, "results-in-input", SHORT_SEARCH, &[]);
     let report = expect(result, 3, "the application wrote only to its input orders");
     assert!(report.contains("cannot tell results in orders from inputs"), "{report}");
 }
