@@ -13,7 +13,7 @@ from pathlib import Path
 import workflow
 
 SOURCE = Path(__file__).resolve().parent.parent
-TOOLCHAIN = "1.95"
+TOOLCHAIN = "1.100"
 # The files that `sim` is built from.
 BUILD_INPUTS = ["Cargo.*", "action/install.py"] + [
     f"{directory}/**/*"

@@ -7,21 +7,21 @@ on:
 permissions:
   contents: read
 env:
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
 jobs:
   nightly:
     runs-on: ubuntu-latest
     # The images and the Arm machine are made of the packages of Debian 12. The container is
     # privileged so that it can allow user namespaces.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --volume /tmp
     timeout-minutes: 240
     steps:
       - uses: actions/checkout@v4
         with: { fetch-depth: 0 }
       - run: git config --global --add safe.directory "$PWD"
-      - run: rustup toolchain install 1.95 --profile minimal
+      - run: rustup toolchain install 1.100 --profile minimal
       - uses: actions/setup-go@v5
         with: { go-version: stable, cache: false }
       - uses: actions/setup-node@v4

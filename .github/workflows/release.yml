@@ -13,15 +13,15 @@ jobs:
       matrix:
         # The container fixes the version of glibc that is linked into the programs.
         include:
-          - { os: ubuntu-24.04, container: "rust:1.95-bookworm" }
-          - { os: ubuntu-24.04-arm, container: "rust:1.95-bookworm" }
+          - { os: ubuntu-24.04, container: "rust:1.100-bookworm" }
+          - { os: ubuntu-24.04-arm, container: "rust:1.100-bookworm" }
           - { os: macos-latest }
     runs-on: ${{ matrix.os }}
     container: ${{ matrix.container }}
     timeout-minutes: 240
     steps:
       - uses: actions/checkout@v4
-      - run: rustup toolchain install 1.95 --profile minimal --component llvm-tools && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal --component llvm-tools && rustup default 1.100
       - if: matrix.container
         run: apt-get update && apt-get install -y python3-venv
       - run: scripts/package

@@ -240,6 +240,21 @@ mod tests {
         assert_eq!(error, "decompresses to more than 1 MiB");
     }
 
+    /// A broker compresses during compaction, so a stored recording replays exactly only while
+    /// these bytes stay the same. Do not upgrade a codec that changes them.
+    #[test]
+    fn each_codec_writes_the_same_bytes_as_in_earlier_releases() {
+        let record = |id: u32| format!(r#"{{"id":{id},"amount":{}}}"#, id * id % 977);
+        let records: String = (0..400).map(record).collect();
+        let checksum = |compression: &Compression| {
+            let mut crc = flate2::Crc::new();
+            crc.update(&compress(*compression, None, records.as_bytes()).expect("memory"));
+            crc.sum()
+        };
+        let checksums = Vec::from_iter(ALL[1..].iter().map(checksum));
+        assert_eq!(checksums, [0xb498_ec9e, 0x087f_0480, 0x3635_0034, 0x642d_3cb1]);
+    }
+
     proptest! {
         #[test]
         fn garbage_is_rejected_without_panic(
