@@ -38,7 +38,7 @@ runs:
       run: python3 -B "$GITHUB_ACTION_PATH/action/install.py" locate
     - id: cache
       if: inputs.sim == ''
-      uses: actions/cache/restore@v4
+      uses: actions/cache/restore@v6
       with:
         key: ${{ steps.locate.outputs.key }}
         path: ${{ steps.locate.outputs.directory }}
@@ -47,7 +47,7 @@ runs:
       run: python3 -B "$GITHUB_ACTION_PATH/action/install.py" build
     # actions/cache would save nothing if the test fails.
     - if: inputs.sim == '' && steps.cache.outputs.cache-hit != 'true'
-      uses: actions/cache/save@v4
+      uses: actions/cache/save@v6
       with:
         key: ${{ steps.locate.outputs.key }}
         path: ${{ steps.locate.outputs.directory }}
@@ -63,7 +63,7 @@ runs:
         SEEDLOG_ACTION_SEARCH: ${{ inputs.search }}
       run: python3 -B "$GITHUB_ACTION_PATH/action/run.py"
     - if: ${{ !cancelled() && steps.test.outputs.reports != '' }}
-      uses: actions/upload-artifact@v4
+      uses: actions/upload-artifact@v7
       with:
         name: ${{ inputs.artifact-name }}
         path: ${{ steps.test.outputs.reports }}

@@ -18,30 +18,24 @@ jobs:
       options: --privileged --volume /tmp
     timeout-minutes: 240
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: { fetch-depth: 0 }
       - run: git config --global --add safe.directory "$PWD"
       - run: rustup toolchain install 1.100 --profile minimal
-      - uses: actions/setup-go@v5
-        with: { go-version: stable, cache: false }
-      - uses: actions/setup-node@v4
-        with: { node-version: 24 }
       - run: echo 0 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: ./.github/actions/toolchains
         with:
-          environment-name: tools
-          create-args: >-
-            -c conda-forge mysql-server mysql-client mongodb docker-compose kubernetes-helm
-            kustomize mdbook
+          packages: >-
+            mysql-server mysql-client mongodb docker-compose kubernetes-helm kustomize mdbook
       - run: PATH=$PATH:$MAMBA_ROOT_PREFIX/envs/tools/bin scripts/nightly all
   # Only a workflow can run an action.
   action:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
-        with: { python-version: "3.12" }
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with: { python-version: "3.15" }
       - run: pip install confluent-kafka
       - uses: ./
         with:

@@ -20,13 +20,20 @@ jobs:
     container: ${{ matrix.container }}
     timeout-minutes: 240
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: rustup toolchain install 1.100 --profile minimal --component llvm-tools && rustup default 1.100
-      - if: matrix.container
-        run: apt-get update && apt-get install -y python3-venv
+      # The wheel needs Python 3.15, and setup-python has no builds for a Debian container.
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          environment-name: python
+          create-args: -c conda-forge python=3.15
+      - run: |
+          mkdir "$RUNNER_TEMP/bin"
+          ln -s "$MAMBA_ROOT_PREFIX/envs/python/bin/python3" "$RUNNER_TEMP/bin/"
+          echo "$RUNNER_TEMP/bin" >>"$GITHUB_PATH"
       - run: scripts/package
       - run: scripts/test-packages
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: seedlog-${{ matrix.os }}
           path: target/packages/*
