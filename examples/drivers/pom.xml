@@ -12,7 +12,7 @@
     <dependency>
       <groupId>org.mongodb</groupId>
       <artifactId>mongodb-driver-sync</artifactId>
-      <version>5.15.0</version>
+      <version>5.17.0</version>
     </dependency>
     <dependency>
       <groupId>io.lettuce</groupId>
