@@ -5,8 +5,6 @@ Creates one topic with three replicas, writes a record to each partition, and re
 The server runs with a limit of 1,024 open files. Requires confluent-kafka.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import subprocess

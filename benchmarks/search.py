@@ -17,8 +17,6 @@ A build without `--budget full` is interrupted when its progress shows that the 
 begun, so its figures are a little too low.
 """
 
-from __future__ import annotations
-
 import argparse
 import ctypes
 import json

@@ -32,7 +32,7 @@ RETENTION = [
 
 
 class Server:
-    def __init__(self, process: "subprocess.Popen[str]") -> None:
+    def __init__(self, process: subprocess.Popen[str]) -> None:
         assert process.stdout
         self.proc = Path(f"/proc/{process.pid}")
         self.bootstrap = process.stdout.readline().split()[1]

@@ -1,7 +1,5 @@
 """Checks the links, images and anchors of a built book. Other sites are not contacted."""
 
-from __future__ import annotations
-
 import sys
 from html.parser import HTMLParser
 from pathlib import Path

@@ -4,8 +4,6 @@ Links in the manual are relative paths, so that they work in the repository. mdB
 its chapters, so each other linked file or directory becomes a chapter below "Linked files".
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

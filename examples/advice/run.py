@@ -1,7 +1,5 @@
 """Follows the advice of sim check for real client libraries, and tests the result with sim test."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os
@@ -9,11 +7,10 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import tomllib
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
-
-import tomllib
 
 HERE = Path(__file__).resolve().parent
 SIM = os.environ["SEEDLOG_SIM"]

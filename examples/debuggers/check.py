@@ -4,8 +4,6 @@ Each check stops in the handler at the harmed input, waits there, and expects th
 application's clock has not moved, and that the same violation follows.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

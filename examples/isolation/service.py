@@ -10,12 +10,12 @@ import json
 import os
 import sys
 from collections.abc import Callable
-from typing import Any, TypeAlias
+from typing import Any
 
 from confluent_kafka import Consumer, KafkaException
 
 # The drivers have no common types.
-DriverObject: TypeAlias = Any
+type DriverObject = Any
 # It gets an entity, and which of the two copies of the request it is.
 Handler = Callable[[str, int], None]
 MYSQL_DEADLOCK = 1213

@@ -54,7 +54,7 @@ def consume(topic: str, delay: float) -> None:
         value = message.value()
         try:
             db.execute(STORE, scan)
-        except (psycopg.errors.SerializationFailure, psycopg.errors.DeadlockDetected):
+        except psycopg.errors.SerializationFailure, psycopg.errors.DeadlockDetected:
             producer.produce("scans-retry", value, message.key(), on_delivery=exit_on_error)
             producer.flush()
         consumer.commit(message=message, asynchronous=False)

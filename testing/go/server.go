@@ -24,20 +24,11 @@ type server struct {
 	stdin io.Closer
 }
 
-var shared struct {
-	once   sync.Once
-	server *server
-	err    error
-}
-
 // The default transport would use the proxy variables.
 var client = http.Client{Transport: &http.Transport{}}
 
 // sharedServer returns the server of this process, and starts it at the first call.
-func sharedServer() (*server, error) {
-	shared.once.Do(func() { shared.server, shared.err = startServer() })
-	return shared.server, shared.err
-}
+var sharedServer = sync.OnceValues(startServer)
 
 func startServer() (*server, error) {
 	binary := os.Getenv("SEEDLOG_SIM")
@@ -64,12 +55,13 @@ func startServer() (*server, error) {
 	kill := func() { _ = command.Process.Kill() }
 	defer time.AfterFunc(startTimeout, kill).Stop()
 	line, _ := bufio.NewReader(stdout).ReadString('\n')
-	if !strings.HasPrefix(line, "control: ") {
+	url, found := strings.CutPrefix(line, "control: ")
+	if !found {
 		kill()
 		_ = command.Wait()
 		return nil, failed(errors.New("it printed no control address"))
 	}
-	return &server{strings.TrimSpace(strings.TrimPrefix(line, "control: ")), stdin}, nil
+	return &server{strings.TrimSpace(url), stdin}, nil
 }
 
 // call sends a request to the control API, and decodes the response into result.

@@ -1,7 +1,7 @@
 """A pytest plugin that gives each test its own simulated Kafka cluster.
 
 pytest imports this module in every run of an environment that has the wheel. It must therefore
-load with Python 3.6 and pytest 5, and must not affect tests that do not use its fixtures.
+not affect tests that do not use its fixtures.
 """
 
 import contextlib
@@ -12,7 +12,8 @@ import shutil
 import subprocess
 import sysconfig
 import time
-from typing import IO, Any, Dict, Iterator, Mapping, Optional, Sequence, Union
+from collections.abc import Iterator, Mapping, Sequence
+from typing import IO, Any
 
 import pytest
 
@@ -25,7 +26,7 @@ class SeedlogError(Exception):
     """The server did not start or respond, or it rejected a command."""
 
 
-def _read_line(stream: IO[bytes], timeout: float) -> Optional[str]:
+def _read_line(stream: IO[bytes], timeout: float) -> str | None:
     """Return the first line of a pipe, or `None` if the timeout expires first."""
     deadline = time.monotonic() + timeout
     data = b""
@@ -74,12 +75,12 @@ class Server:
     def cluster(
         self,
         *,
-        topics: Optional[Mapping[str, int]] = None,
-        set: Optional[Mapping[str, Union[str, int, bool]]] = None,
-        scenario: Optional[str] = None,
-        seed: Optional[int] = None,
+        topics: Mapping[str, int] | None = None,
+        set: Mapping[str, str | int | bool] | None = None,
+        scenario: str | None = None,
+        seed: int | None = None,
         inject: Sequence[str] = (),
-    ) -> "Cluster":
+    ) -> Cluster:
         """Create a cluster. `scenario` is the text of a scenario file, and `set` overrides it."""
         body = {
             "topics": dict(topics or {}),
@@ -93,9 +94,10 @@ class Server:
 
     def request(
         self, method: str, path: str, body: object = None, timeout: float = 0
-    ) -> Dict[str, Any]:
+    ) -> dict[str, Any]:
         """Call the control API, and return the response."""
         # An import at the top would conflict with a module named `http` in an unrelated project.
+        # So would a lazy one, because pytest reads every attribute of a plugin.
         import http.client
 
         __tracebackhide__ = True
@@ -103,7 +105,7 @@ class Server:
         try:
             connection.request(method, path, None if body is None else json.dumps(body))
             response = connection.getresponse()
-            result: Dict[str, Any] = json.load(response)
+            result: dict[str, Any] = json.load(response)
         except (OSError, http.client.HTTPException) as error:
             raise SeedlogError(
                 f"`sim serve` did not respond ({error}); check its standard error"
@@ -137,11 +139,11 @@ class Cluster:
         body = {"condition": condition, "timeout": f"{round(timeout * 1000)}ms"}
         self._server.request("POST", f"{self._path}/wait", body, timeout)
 
-    def state(self) -> Dict[str, Any]:
+    def state(self) -> dict[str, Any]:
         """Return the brokers, topics, groups, transactions, clients and rules."""
         return self._server.request("GET", self._path)
 
-    def report(self) -> Dict[str, Any]:
+    def report(self) -> dict[str, Any]:
         """Return the report so far, with the keys `verdict`, `totals`, `rules` and `text`."""
         return self._server.request("GET", f"{self._path}/report")
 
@@ -150,9 +152,8 @@ class Cluster:
         self._server.request("DELETE", self._path)
 
 
-# The attribute of a test item that holds its cluster, and whether the verdict must be "held".
-# `Item.stash` needs pytest 7.
-_CLUSTER = "_seedlog_cluster"
+# The cluster of a test item, and whether its verdict must be "held".
+_CLUSTER = pytest.StashKey[tuple[Cluster | None, bool]]()
 
 
 @pytest.fixture(scope="session")
@@ -164,20 +165,20 @@ def seedlog_server() -> Iterator[Server]:
 
 
 @pytest.fixture
-def kafka_cluster(seedlog_server: Server, request: "pytest.FixtureRequest") -> Iterator[Cluster]:
+def kafka_cluster(seedlog_server: Server, request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """A simulated Kafka cluster for this test, configured by the `kafka_cluster` marker."""
-    options: Dict[str, Any] = {}
+    options: dict[str, Any] = {}
     for marker in reversed(list(request.node.iter_markers("kafka_cluster"))):
         options.update(marker.kwargs)
     check = options.pop("check", True)
     cluster = seedlog_server.cluster(**options)
-    setattr(request.node, _CLUSTER, (cluster, check))
+    request.node.stash[_CLUSTER] = (cluster, check)
     yield cluster
-    setattr(request.node, _CLUSTER, (None, False))
+    request.node.stash[_CLUSTER] = (None, False)
     cluster.close()
 
 
-def pytest_configure(config: "pytest.Config") -> None:
+def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
         "kafka_cluster(topics, set, scenario, seed, inject, check): configure the test's cluster",
@@ -207,18 +208,18 @@ def pytest_sessionstart(session: pytest.Session) -> None:
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_call(item: pytest.Item) -> None:
     """Fail a test that has passed so far unless its cluster's verdict is "held"."""
-    cluster, check = getattr(item, _CLUSTER, (None, False))
+    cluster, check = item.stash.get(_CLUSTER, (None, False))
     if cluster and check:
         report = cluster.report()
         if report["verdict"] != "held":
-            setattr(item, _CLUSTER, (None, False))
+            item.stash[_CLUSTER] = (None, False)
             pytest.fail(report["text"], pytrace=False)
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_runtest_makereport(item: pytest.Item, call: "pytest.CallInfo[None]") -> None:
+def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> None:
     """Add the cluster's report to the output of a failed test."""
-    cluster, _ = getattr(item, _CLUSTER, (None, False))
+    cluster, _ = item.stash.get(_CLUSTER, (None, False))
     if cluster and call.when == "call" and call.excinfo:
         # An exception in this hook would end the whole run.
         try:

@@ -1,7 +1,5 @@
 """Stock clients for the tests, and what they see."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """kcat and confluent-kafka keep working while leaders and coordinators fail."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """What confluent-kafka sees of each named fault, and the request at which the fault fires."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

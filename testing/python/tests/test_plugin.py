@@ -1,6 +1,5 @@
 """The fixtures and the marker."""
 
-import ast
 import subprocess
 import sys
 from pathlib import Path
@@ -72,20 +71,16 @@ def test_a_silent_program_times_out(
         Server()
 
 
-def test_the_plugin_loads_with_old_versions(tmp_path: Path) -> None:
-    source = Path(seedlog_pytest.__file__).read_text()
-    ast.parse(source, feature_version=(3, 6))
-    assert "__future__" not in source
+def test_the_plugin_loads_beside_a_module_named_http(tmp_path: Path) -> None:
     (tmp_path / "http.py").write_text("raise ImportError")
-    only_pytest_5 = """if True:
-        import pytest, sys, types
-        old = sys.modules["pytest"] = types.ModuleType("pytest")
-        for name in ["fail", "fixture", "hookimpl", "Item", "Session"]:
-            setattr(old, name, getattr(pytest, name))
-        exec(sys.stdin.read())
+    register = """if True:
+        import pytest, runpy, sys, types
+        plugin = types.ModuleType("plugin")
+        vars(plugin).update(runpy.run_path(sys.argv[1]))
+        pytest.PytestPluginManager().register(plugin)
     """
-    command = [sys.executable, "-c", only_pytest_5]
-    subprocess.run(command, input=source, text=True, cwd=tmp_path, check=True)
+    command = [sys.executable, "-c", register, seedlog_pytest.__file__]
+    subprocess.run(command, cwd=tmp_path, check=True)
 
 
 @pytest.mark.parametrize("plugins", [("other", "seedlog_pytest"), ("seedlog_pytest", "other")])
