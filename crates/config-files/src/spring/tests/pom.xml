@@ -1,4 +1,4 @@
-<!-- The class path of Effective.java. -->
+<!-- The class path of Effective.java. These are the releases whose source the reader follows. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>seedlog</groupId>
