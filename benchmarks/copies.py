@@ -10,6 +10,7 @@ from its first record to its last. A ratio above 1 means that the service is fas
 Requires confluent-kafka (`pip install confluent-kafka`) and the build dependencies of the rdkafka
 crate, because this script builds benchmarks/rdkafka. The defaults take three minutes.
 """
+
 import argparse
 import os
 import pathlib
@@ -20,7 +21,6 @@ import time
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-
 from throughput import Cluster
 
 HERE = pathlib.Path(__file__).parent
@@ -76,7 +76,7 @@ def rate(bootstrap, records):
         now = time.monotonic()
         if copied and begun is None:
             begun = (now, copied)
-        if copied >= records:
+        if begun and copied >= records:
             consumer.close()
             return (copied - begun[1]) / (now - begun[0])
         time.sleep(0.02)
@@ -104,16 +104,22 @@ def main():
             "service": ([f"{options.binaries}/copy"], {"KAFKA_DELIVERY": delivery}),
             "rdkafka": ([other, "{}", delivery], {}),
         }
-        found = {name: [] for name in both}
+        found: dict[str, list[float]] = {name: [] for name in both}
         for pair in range(options.pairs):
             for name in sorted(both, reverse=pair % 2 == 0):
                 found[name].append(measure(options, *both[name]))
             service, rdkafka = found["service"][-1], found["rdkafka"][-1]
-            print(f"{delivery:14} service {service:9,.0f}/s  rdkafka {rdkafka:9,.0f}/s"
-                  f"  ratio {service / rdkafka:.2f}", flush=True)
+            print(
+                f"{delivery:14} service {service:9,.0f}/s  rdkafka {rdkafka:9,.0f}/s"
+                f"  ratio {service / rdkafka:.2f}",
+                flush=True,
+            )
         service, rdkafka = (statistics.median(found[name]) for name in ("service", "rdkafka"))
-        print(f"{delivery:14} medians: {service:,.0f} and {rdkafka:,.0f}, ratio "
-              f"{service / rdkafka:.2f}", flush=True)
+        print(
+            f"{delivery:14} medians: {service:,.0f} and {rdkafka:,.0f}, ratio "
+            f"{service / rdkafka:.2f}",
+            flush=True,
+        )
 
 
 if __name__ == "__main__":

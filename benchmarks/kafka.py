@@ -20,6 +20,7 @@ figure divided by Kafka's. Every round is printed to stderr: if Kafka still gets
 Requires confluent-kafka (`pip install confluent-kafka`) and a JDK. With three brokers, each round
 writes 1 GB, which is kept until the run ends. For a short comparison, pass `--turns 1 --seconds 2`.
 """
+
 import argparse
 import contextlib
 import glob
@@ -30,6 +31,7 @@ import sys
 import tempfile
 import threading
 import time
+from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -76,6 +78,7 @@ def seedlog(options, directory):
     command += ["--brokers", str(options.brokers)]
     command += [] if options.in_process else ["--processes"]
     process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    assert process.stdin and process.stdout
     try:
         line = process.stdout.readline()
         if not line.startswith("bootstrap: "):
@@ -88,7 +91,9 @@ def seedlog(options, directory):
 
 
 def children(parent):
-    found = subprocess.run(["pgrep", "-P", str(parent)], stdout=subprocess.PIPE, text=True)
+    found = subprocess.run(
+        ["pgrep", "-P", str(parent)], stdout=subprocess.PIPE, text=True, check=False
+    )
     return [int(child) for child in found.stdout.split()]
 
 
@@ -116,7 +121,7 @@ def apache_kafka(options, directory):
             )
             java = ["java", "-cp", jars]
             tool = ["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", str(settings)]
-            quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
+            quiet: dict[str, Any] = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
             subprocess.run([*java, *tool], check=True, **quiet)
             # The same heap size as in kafka-server-start.sh.
             heap = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC"]
@@ -161,12 +166,14 @@ def deadline():
 
 
 def producer(bootstrap, **settings):
-    return Producer({
-        "bootstrap.servers": bootstrap,
-        "acks": "all",
-        "queue.buffering.max.messages": 1_000_000,
-        **{name.replace("_", "."): value for name, value in settings.items()},
-    })
+    return Producer(
+        {
+            "bootstrap.servers": bootstrap,
+            "acks": "all",
+            "queue.buffering.max.messages": 1_000_000,
+            **{name.replace("_", "."): value for name, value in settings.items()},
+        }
+    )
 
 
 def check_delivery(error, _message):
@@ -196,15 +203,17 @@ def produce(bootstrap, name, size, count):
 
 
 def reader(bootstrap, name, offset, **settings):
-    consumer = Consumer({
-        "bootstrap.servers": bootstrap,
-        "group.id": "bench",
-        "enable.auto.commit": False,
-        # By default, librdkafka pauses for a second whenever its prefetch queue is full.
-        "queued.min.messages": 10_000_000,
-        "queued.max.messages.kbytes": 1_000_000,
-        **{name.replace("_", "."): value for name, value in settings.items()},
-    })
+    consumer = Consumer(
+        {
+            "bootstrap.servers": bootstrap,
+            "group.id": "bench",
+            "enable.auto.commit": False,
+            # By default, librdkafka pauses for a second whenever its prefetch queue is full.
+            "queued.min.messages": 10_000_000,
+            "queued.max.messages.kbytes": 1_000_000,
+            **{name.replace("_", "."): value for name, value in settings.items()},
+        }
+    )
     consumer.assign([TopicPartition(name, partition, offset) for partition in range(PARTITIONS)])
     return consumer
 
@@ -238,7 +247,7 @@ def transactions(bootstrap, name, seconds):
 def end_to_end(bootstrap, name, per_second, seconds):
     """Returns the median and 99th percentile latency, in milliseconds."""
     count = per_second * seconds
-    times = []
+    times: list[float] = []
     ready = threading.Semaphore(0)
 
     def read():
@@ -336,7 +345,7 @@ def main():
     if not glob.glob(f"{options.kafka}/kafka-clients-*.jar"):
         sys.exit(f"{options.kafka}: no Apache Kafka jars found")
     kinds = {"seedlog": seedlog, "Apache Kafka": apache_kafka}
-    all_turns = {kind: [] for kind in kinds}
+    all_turns: dict[str, list[dict[str, float]]] = {kind: [] for kind in kinds}
     for number in range(options.turns):
         order = list(kinds) if number % 2 == 0 else list(reversed(kinds))
         for kind in order:

@@ -13,6 +13,7 @@ noise, pass the same binary twice.
 
 Requires confluent-kafka (`pip install confluent-kafka`). The defaults take two or three minutes.
 """
+
 import argparse
 import random
 import socket
@@ -21,6 +22,7 @@ import subprocess
 import sys
 import time
 import typing
+from functools import partial
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
@@ -72,6 +74,7 @@ class Cluster:
         self.process = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
+        assert self.process.stdout
         line = self.process.stdout.readline()
         if not line.startswith("bootstrap: "):
             self.process.kill()
@@ -83,6 +86,7 @@ class Cluster:
 
     def __exit__(self, *_):
         # Closing stdin stops `seedlog up`.
+        assert self.process.stdin
         self.process.stdin.close()
         try:
             self.process.wait(10)
@@ -105,13 +109,15 @@ def produce(bootstrap, topic, codec, samples, count):
         if error is not None:
             failures.append(error)
 
-    producer = Producer({
-        "bootstrap.servers": bootstrap,
-        "acks": "all",
-        "compression.type": codec,
-        "linger.ms": 5,
-        "queue.buffering.max.messages": 1_000_000,
-    })
+    producer = Producer(
+        {
+            "bootstrap.servers": bootstrap,
+            "acks": "all",
+            "compression.type": codec,
+            "linger.ms": 5,
+            "queue.buffering.max.messages": 1_000_000,
+        }
+    )
     for number in range(count):
         while True:
             try:
@@ -128,12 +134,14 @@ def produce(bootstrap, topic, codec, samples, count):
 
 
 def consume(bootstrap, topic, count):
-    consumer = Consumer({
-        "bootstrap.servers": bootstrap,
-        "group.id": "throughput",
-        "enable.auto.commit": False,
-        "fetch.wait.max.ms": 50,
-    })
+    consumer = Consumer(
+        {
+            "bootstrap.servers": bootstrap,
+            "group.id": "throughput",
+            "enable.auto.commit": False,
+            "fetch.wait.max.ms": 50,
+        }
+    )
     consumer.assign([TopicPartition(topic, 0, 0)])
     seen, until = 0, time.monotonic() + TIMEOUT
     while seen < count and time.monotonic() < until:
@@ -180,8 +188,8 @@ def measure(binary, options):
             count = megabytes * 1_000_000 // size
             ready(cluster.bootstrap, topic)
             for what, work in (
-                ("produce", lambda: produce(cluster.bootstrap, topic, codec, samples, count)),
-                ("consume", lambda: consume(cluster.bootstrap, topic, count)),
+                ("produce", partial(produce, cluster.bootstrap, topic, codec, samples, count)),
+                ("consume", partial(consume, cluster.bootstrap, topic, count)),
             ):
                 began, used = time.monotonic(), cluster.cpu()
                 work()
@@ -199,7 +207,7 @@ def main():
     options = arguments()
     print(f"this  {options.this}\nother {options.other}\n")
     heading = "     size codec    MB/s   time    cpu"
-    ratios = {}
+    ratios: dict[tuple[str, int, str], list[tuple[float, float]]] = {}
     for pair in range(options.pairs):
         this_first = pair % 2 == 0
         order = [options.this, options.other] if this_first else [options.other, options.this]
@@ -212,9 +220,9 @@ def main():
             line(case, f"{ours.rate:.1f}", *ratio)
     print(f"medians   {heading}")
     for case, of_pairs in ratios.items():
-        line(case, "", *(statistics.median(ratio) for ratio in zip(*of_pairs)))
+        line(case, "", *(statistics.median(ratio) for ratio in zip(*of_pairs, strict=True)))
     every = [ratio for of_pairs in ratios.values() for ratio in of_pairs]
-    line(("all", "", ""), "", *(statistics.median(ratio) for ratio in zip(*every)))
+    line(("all", "", ""), "", *(statistics.median(ratio) for ratio in zip(*every, strict=True)))
 
 
 if __name__ == "__main__":

@@ -40,7 +40,7 @@ class Kafka:
         """Downloads the jars unless they are cached, and compiles the programs."""
         if not (self.jars / "done").exists():
             print(f"fetching Apache Kafka {self.version} with Maven", flush=True)
-            fetch = ["mvn", "-q", "-B", "-f", HERE / "pom.xml", f"-Dkafka.version={self.version}"]
+            fetch = ["mvn", "-q", "-B", "-f", f"{HERE}/pom.xml", f"-Dkafka.version={self.version}"]
             fetch += ["dependency:copy-dependencies", f"-DoutputDirectory={self.jars}"]
             if subprocess.run(fetch, check=False).returncode != 0:
                 raise SetupError("Maven could not download Apache Kafka")

@@ -10,8 +10,15 @@ import groups
 import transactions
 from common import SERVERS, SILENT, admin, code, name, say, settled, together
 from confluent_kafka import Consumer, IsolationLevel, Producer, TopicCollection, TopicPartition
-from confluent_kafka.admin import (AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions, NewTopic, OffsetSpec,
-                                   ResourceType)
+from confluent_kafka.admin import (
+    AlterConfigOpType,
+    ConfigEntry,
+    ConfigResource,
+    NewPartitions,
+    NewTopic,
+    OffsetSpec,
+    ResourceType,
+)
 
 
 def create(what, topic, partitions=1, replicas=1, configs=None, assignment=None, validate_only=False):

@@ -34,10 +34,10 @@ def together(*steps):
         answers.lines = own
         try:
             step()
-        except BaseException as failure:
+        except BaseException as failure:  # noqa: BLE001 (the calling thread raises it)
             failures.append(failure)
 
-    threads = [threading.Thread(target=run, args=both) for both in zip(steps, lines)]
+    threads = [threading.Thread(target=run, args=both) for both in zip(steps, lines, strict=True)]
     for thread in threads:
         thread.start()
     for thread in threads:

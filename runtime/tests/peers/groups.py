@@ -5,8 +5,15 @@ import threading
 import time
 
 from common import SERVERS, SILENT, admin, code, name, say, settled, together
-from confluent_kafka import (Consumer, ConsumerGroupState, ConsumerGroupTopicPartitions, ConsumerGroupType, KafkaError,
-                             TopicCollection, TopicPartition)
+from confluent_kafka import (
+    Consumer,
+    ConsumerGroupState,
+    ConsumerGroupTopicPartitions,
+    ConsumerGroupType,
+    KafkaError,
+    TopicCollection,
+    TopicPartition,
+)
 from confluent_kafka.admin import NewTopic
 
 

@@ -3,6 +3,7 @@ coordinator, is stopped in turn. Exchanges lines with the test on stdin and stdo
 
 usage: survive.py BOOTSTRAP PREFIX
 """
+# ruff: noqa: B023 (`settled` and `outcome` call each lambda before the loop continues)
 import sys
 
 from common import SERVERS, SILENT, admin, name, settled
