@@ -132,7 +132,7 @@ final class SeedlogExtension implements ParameterResolver, InvocationInterceptor
 
     private static Clusters clusters(ExtensionContext context) {
         return context.getStore(NAMESPACE)
-                .getOrComputeIfAbsent(key(context), key -> new Clusters(), Clusters.class);
+                .computeIfAbsent(key(context), key -> new Clusters(), Clusters.class);
     }
 
     /** A store also returns the values of its parents, so each class needs its own key. */
