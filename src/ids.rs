@@ -226,7 +226,7 @@ impl Uuid {
     #[must_use]
     pub fn to_bytes(self) -> [u8; 16] {
         let mut bytes = [0; 16];
-        for (chunk, word) in bytes.chunks_exact_mut(4).zip(self.0) {
+        for (chunk, word) in bytes.as_chunks_mut::<4>().0.iter_mut().zip(self.0) {
             chunk.copy_from_slice(&word.to_be_bytes());
         }
         bytes
@@ -235,8 +235,8 @@ impl Uuid {
     #[must_use]
     pub fn from_bytes(bytes: [u8; 16]) -> Self {
         let mut words = [0; 4];
-        for (word, chunk) in words.iter_mut().zip(bytes.chunks_exact(4)) {
-            *word = u32::from_be_bytes(chunk.try_into().expect("chunks of four bytes"));
+        for (word, chunk) in words.iter_mut().zip(bytes.as_chunks::<4>().0) {
+            *word = u32::from_be_bytes(*chunk);
         }
         Uuid(words)
     }

@@ -1,5 +1,4 @@
 //! Project rules that the compiler does not check.
-#![expect(clippy::unwrap_used, reason = "the test should fail if it cannot read the sources")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -65,7 +65,7 @@ pub fn exchange(bootstrap: &str, frame: &[u8]) -> Vec<u8> {
 fn served(bootstrap: &str) -> Vec<(i16, i16, i16)> {
     let response = exchange(bootstrap, &frame(18, 0, &[]));
     assert_eq!(response[..6], [0, 0, 0, 7, 0, 0]);
-    let rows = response[10..].chunks_exact(6);
+    let rows = response[10..].as_chunks::<6>().0.iter();
     rows.map(|row| (i16_at(row, 0), i16_at(row, 2), i16_at(row, 4))).collect()
 }
 

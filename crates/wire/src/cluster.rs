@@ -106,7 +106,8 @@ impl Wire<wire::BrokerHeartbeatRequest> for BrokerHeartbeatRequest {
 
     fn from_wire(mut wire: wire::BrokerHeartbeatRequest, version: i16) -> Self {
         let logs = wire.unknown_tagged_fields.remove(&SEEDLOG_TAG).unwrap_or_default();
-        let logs = logs.chunks_exact(LOG_REPORT_BYTES).map(|mut log| {
+        let logs = logs.as_chunks::<LOG_REPORT_BYTES>().0.iter().map(|log| {
+            let mut log = log.as_slice();
             let topic = Uuid::from_bytes(log.get_u128().to_be_bytes());
             let id = PartitionId { topic, partition: log.get_i32() };
             let leader_epoch = LeaderEpoch(log.get_i32());

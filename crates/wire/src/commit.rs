@@ -80,7 +80,7 @@ impl Wire<wire::TxnOffsetCommitRequest> for TxnOffsetCommitRequest {
         if version < 3 {
             return out;
         }
-        out.with_generation_id(by.generation)
+        out.with_generation_id_or_member_epoch(by.generation)
             .with_member_id(by.member.to_wire(version))
             .with_group_instance_id(by.instance.to_wire(version))
     }
@@ -93,7 +93,7 @@ impl Wire<wire::TxnOffsetCommitRequest> for TxnOffsetCommitRequest {
                 group: Wire::from_wire(wire.group_id, version),
                 member: Wire::from_wire(wire.member_id, version),
                 instance: Wire::from_wire(wire.group_instance_id, version),
-                generation: wire.generation_id,
+                generation: wire.generation_id_or_member_epoch,
             },
             partitions: Wire::from_wire(wire.topics, version),
             // KIP-890

@@ -138,7 +138,7 @@ fields!(DescribedGroup = wire::describe_groups_response::DescribedGroup {
         if version < 6 {
             out.error_code = 0;
         } else {
-            out.error_message = Some(string(&format!("Group {} not found.", &*out.group_id)));
+            out.error_message = Some(string(&format!("Group {} not found.", *out.group_id)));
         }
     }
 });

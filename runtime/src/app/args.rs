@@ -121,7 +121,6 @@ pub fn or_variable(option: Option<&str>, variable: &str) -> Option<String> {
 }
 
 /// Prints the error of a service's `main` function, if any, and returns the exit code.
-#[must_use]
 pub fn exit_code(result: Result<(), String>) -> ExitCode {
     let Err(message) = result else { return ExitCode::SUCCESS };
     eprintln!("error: {message}");

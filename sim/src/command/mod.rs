@@ -43,7 +43,6 @@ impl Arguments for Program {
 }
 
 /// Runs the command line of this process and returns its exit code.
-#[must_use]
 #[expect(clippy::disallowed_methods, reason = "the command line is read here")]
 pub fn main() -> ExitCode {
     simulator::exit_code(run(std::env::args_os()))

@@ -202,7 +202,6 @@ impl Simulation {
     /// }
     /// ```
     #[cfg(feature = "cli")]
-    #[must_use]
     pub fn main(self) -> std::process::ExitCode {
         self.registry.scope(crate::command::main)
     }

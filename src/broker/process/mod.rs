@@ -122,7 +122,7 @@ impl Broker {
         let incarnation = Uuid::random(&mut rng);
         let key = ReplicaKey { node: server.node, directory };
         let mut seed = [0; 32];
-        for chunk in seed.chunks_exact_mut(8) {
+        for chunk in seed.as_chunks_mut::<8>().0 {
             chunk.copy_from_slice(&rng.next_u64().to_le_bytes());
         }
         let raft = Raft::start(server, key, Rng::new(seed), now, &disk, METADATA_LOG, out);

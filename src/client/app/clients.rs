@@ -428,7 +428,7 @@ impl Clients {
 
 fn seed(rng: &mut Rng) -> [u8; 32] {
     let mut seed = [0; 32];
-    for chunk in seed.chunks_exact_mut(8) {
+    for chunk in seed.as_chunks_mut::<8>().0 {
         chunk.copy_from_slice(&rng.next_u64().to_le_bytes());
     }
     seed

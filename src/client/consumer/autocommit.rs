@@ -46,7 +46,7 @@ impl Consumer {
     pub(super) fn auto_commit_deadline(&self) -> Option<Instant> {
         let by_timer = self.setup.config.auto_commit_in_background && self.commits_by_itself();
         let group = self.group.as_ref().filter(|_| by_timer && !self.slots.is_empty())?;
-        Some(group.auto_at).filter(|_| group.commits.is_empty() && !group.is_leaving())
+        (group.commits.is_empty() && !group.is_leaving()).then_some(group.auto_at)
     }
 
     /// Queues an auto-commit of the polled positions. Also called before a revocation and on close.

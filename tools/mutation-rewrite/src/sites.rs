@@ -274,12 +274,10 @@ impl Visit<'_> for Sites<'_> {
         visit::visit_expr_if(self, choice);
     }
 
-    fn visit_arm(&mut self, arm: &syn::Arm) {
-        if let Some((_, guard)) = &arm.guard {
-            self.force(guard, true);
-            self.force(guard, false);
-        }
-        visit::visit_arm(self, arm);
+    fn visit_pat_guard(&mut self, pattern: &syn::PatGuard) {
+        self.force(&pattern.guard, true);
+        self.force(&pattern.guard, false);
+        visit::visit_pat_guard(self, pattern);
     }
 
     fn visit_expr_binary(&mut self, both: &syn::ExprBinary) {

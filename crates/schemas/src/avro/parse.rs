@@ -54,7 +54,7 @@ impl Avro {
         parser.resolve(&mut json, "", 0)?;
         let text = json.to_string();
         relax(&mut json);
-        apache_avro::Schema::parse(&json)
+        apache_avro::Schema::parse(json)
             .map_err(|error| SchemaError::InvalidAvro(Box::new(error)))?;
         Ok(Self { types: parser.types, text })
     }

@@ -194,7 +194,7 @@ impl<'a> Evaluator<'a, '_> {
             return (!key.text().contains(['$', '{'])).then(|| key.shifted(0));
         } else if let Some(inner) = group {
             let is_wrapped = links.len() == 1 && name.is_empty() || name.text().ends_with("Prefix");
-            return self.step(|this| this.key(Some(inner).filter(|_| is_wrapped)?));
+            return self.step(|this| this.key(is_wrapped.then_some(inner)?));
         } else if name.text().ends_with("_CONFIG") && self.library.spelling(name.text()).is_some() {
             return Some(name);
         }

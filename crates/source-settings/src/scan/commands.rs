@@ -26,7 +26,7 @@ fn in_line(line: &str, command: &str, place: &Place) -> Vec<TopicRisk> {
                 REPLICAS.risk(Some(pair[1]), place)
             } else if pair[0] == "--replica-assignment" {
                 let count = pair[1].split(':').count().to_string();
-                REPLICAS.risk(Some(&*count).filter(|_| !pair[1].contains('$')), place)
+                REPLICAS.risk((!pair[1].contains('$')).then_some(&*count), place)
             } else {
                 setting.and_then(|setting| setting.risk(Some(pair[1]), place))
             },

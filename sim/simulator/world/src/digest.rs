@@ -209,15 +209,14 @@ impl Hasher for DigestStep {
     #[inline]
     fn write(&mut self, bytes: &[u8]) {
         let word = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("eight bytes"));
-        let mut pairs = bytes.chunks_exact(16);
-        for pair in &mut pairs {
+        let (pairs, rest) = bytes.as_chunks::<16>();
+        for pair in pairs {
             self.two_words(word(&pair[..8]), word(&pair[8..]));
         }
-        let mut words = pairs.remainder().chunks_exact(8);
-        for bytes in &mut words {
+        let (words, rest) = rest.as_chunks::<8>();
+        for bytes in words {
             self.word(word(bytes));
         }
-        let rest = words.remainder();
         if !rest.is_empty() {
             self.word(rest.iter().rfold(0, |last, byte| (last << 8) | u64::from(*byte)));
         }

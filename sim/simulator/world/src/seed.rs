@@ -17,7 +17,7 @@ impl Seed {
     pub fn bytes(self, purpose: &str, a: u64, b: u64) -> [u8; 32] {
         let mut bytes = [0; 32];
         let words = [self.0, fnv(purpose), a, b];
-        for (chunk, word) in bytes.chunks_exact_mut(8).zip(words) {
+        for (chunk, word) in bytes.as_chunks_mut::<8>().0.iter_mut().zip(words) {
             chunk.copy_from_slice(&word.to_le_bytes());
         }
         bytes

@@ -8,7 +8,7 @@ use crate::history::describe_duration;
 
 /// Returns when what a call has written expires at the earliest.
 pub(super) fn deadline(call: &Call) -> Option<Instant> {
-    Some(call.at + call.expiry?).filter(|_| call.has_effect())
+    call.has_effect().then_some(call.at + call.expiry?)
 }
 
 /// Explains a violation by the expiry of what a call has written.

@@ -55,13 +55,13 @@ fn numeric(value: &[u8]) -> Option<String> {
 
 /// Decodes hexadecimal bytea of at least 4 bytes, also inside the text of an array or a row.
 fn unhex(mut rest: &[u8]) -> Vec<u8> {
-    let byte = |pair: &[u8]| {
+    let byte = |pair: &[u8; 2]| {
         let digit = |index: usize| char::from(pair[index]).to_digit(16);
         u8::try_from(digit(0)? * 16 + digit(1)?).ok()
     };
     let mut decoded = Vec::with_capacity(rest.len());
     while let Some(start) = rest.windows(2).position(|pair| pair == b"\\x") {
-        let bytes: Vec<u8> = rest[start + 2..].chunks_exact(2).map_while(byte).collect();
+        let bytes: Vec<u8> = rest[start + 2..].as_chunks::<2>().0.iter().map_while(byte).collect();
         let end = start + 2 + 2 * bytes.len();
         if bytes.len() < 4 {
             decoded.extend(&rest[..end]);

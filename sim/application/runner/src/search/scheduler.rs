@@ -109,7 +109,7 @@ impl Work for Repetition<'_> {
 
     fn next(&self) -> Option<usize> {
         let left =
-            self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1));
+            self.left.try_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1));
         left.ok().filter(|_| !self.is_aborted()).map(|left| self.times - left)
     }
 

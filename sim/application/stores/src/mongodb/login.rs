@@ -3,6 +3,7 @@
 
 use std::io;
 
+use data_encoding::HEXLOWER;
 use md5::{Digest as _, Md5};
 use seedlog_proxy::Session;
 use seedlog_scram::{Algorithm, Challenge, ClientFirst, Passwords};
@@ -40,7 +41,7 @@ impl Attempt {
             return self.challenge.check_password(password, proof);
         }
         let digest = Md5::digest(format!("{}:mongo:{password}", self.user));
-        self.challenge.check_password(&format!("{digest:x}"), proof)
+        self.challenge.check_password(&HEXLOWER.encode(&digest), proof)
     }
 }
 

@@ -104,7 +104,7 @@ fn printable(bytes: &[u8]) -> String {
 }
 
 fn uuid(subtype: u8, bytes: &[u8]) -> Option<String> {
-    let bytes = Some(bytes).filter(|_| matches!(subtype, UUID | LEGACY_UUID))?;
+    let bytes = matches!(subtype, UUID | LEGACY_UUID).then_some(bytes)?;
     let mut bytes = <[u8; 16]>::try_from(bytes).ok()?;
     // Java reverses each half. The bits of the version and the variant show that.
     if subtype == LEGACY_UUID && matches!(bytes[1] >> 4, 1..=8) && bytes[15] >> 6 == 0b10 {

@@ -33,7 +33,6 @@ use crate::analysis::parallel;
 use crate::check::Property;
 
 /// Prints the error of a command, if there is one, and returns the exit code.
-#[must_use]
 pub fn exit_code(result: Result<u8, String>) -> ExitCode {
     ExitCode::from(result.unwrap_or_else(|message| {
         eprintln!("sim: {message}");

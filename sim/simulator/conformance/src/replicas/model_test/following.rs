@@ -185,7 +185,7 @@ impl ModelTest {
     /// (KIP-106).
     fn go_out_of_range(&mut self, reply: &mut FetchedPartition, leader: LogPoint) -> Fetched {
         reply.error = ErrorCode::OffsetOutOfRange;
-        reply.diverging = Some(leader).filter(|_| self.fixture.rng.chance(7, 8));
+        reply.diverging = self.fixture.rng.chance(7, 8).then_some(leader);
         let start = reply.log_start_offset;
         let end = self.log.end_offset();
         if start < end || start == self.log.start_offset() {
