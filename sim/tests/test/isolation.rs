@@ -56,6 +56,7 @@ impl Project {
         // It keeps `sim init` from reading this repository.
         fs::create_dir(user.join(".git")).unwrap();
         let mut compiler = Command::new("cc");
+        compiler.arg("-std=gnu23");
         compiler.args((system == System::WithoutSeccomp).then_some("-DWITHOUT_SECCOMP"));
         run_tool(compiler.arg(RESTRICT).arg("-o").arg(root.join("restrict")));
         Project { root, user, system }

@@ -18,7 +18,7 @@ use seedlog::time::{Instant, Timestamp};
 
 use super::batches;
 use crate::history::{Name, Partition};
-use crate::inputs::{Input, Inputs, RecordKind};
+use crate::inputs::{BatchFormat, Input, Inputs, RecordKind};
 
 /// The name of the test's own clients, which no instance can have.
 pub const CLIENT: &str = "sim test";
@@ -29,6 +29,10 @@ const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60);
 const FETCH_TIME: Duration = Duration::from_millis(200);
 /// One of this many transactions follows an empty one, whose marker is alone in a Fetch response.
 const EMPTY_TRANSACTION_INTERVAL: usize = 16;
+/// Only so many successive writes to a partition get gaps. Each leaves an empty batch that is alone
+/// in a Fetch response, and Kafka keeps few of those: the last one of each active producer.
+/// librdkafka reports an error after ten, which a real topic would not cause.
+const MAX_COMPACTED_WRITES: usize = 2;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Recipient {
@@ -111,6 +115,8 @@ pub struct InputProducer {
     unsent: VecDeque<Input>,
     steps: VecDeque<Step>,
     transactions: usize,
+    /// The number of successive writes to each partition that were to be compacted.
+    compacted_writes: BTreeMap<Partition, usize>,
     paused_until: Instant,
 }
 
@@ -124,6 +130,7 @@ impl InputProducer {
             unsent: VecDeque::new(),
             steps: VecDeque::new(),
             transactions: 0,
+            compacted_writes: BTreeMap::new(),
             paused_until: Instant::ZERO,
         }
     }
@@ -243,6 +250,10 @@ impl InputProducer {
             if format.is_transactional { &mut self.transactional } else { &mut self.idempotent };
         let mut calls = Vec::new();
         for (partition, records) in by_partition {
+            let writes = self.compacted_writes.entry(partition.clone()).or_default();
+            *writes = if format.is_compacted { *writes + 1 } else { 0 };
+            let is_compacted = (1..=MAX_COMPACTED_WRITES).contains(writes);
+            let format = BatchFormat { is_compacted, ..format };
             let written = identity.written.entry(partition.clone()).or_default();
             for batch in batches::group(records, format, self.max_batch_bytes) {
                 let sequence = written.len().try_into().expect("the inputs are limited");
@@ -280,7 +291,7 @@ fn is_aborted(record: &Input) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::inputs::{BatchFormat, Defect, build};
+    use crate::inputs::{Defect, build};
     use crate::process::Workspace;
     use crate::spec::tests::{spec, test_of};
 
@@ -315,6 +326,18 @@ mod tests {
             }
         }
         assert_eq!(steps, ["write", "commit", "commit", "write", "abort", "write", "commit"]);
+    }
+
+    #[test]
+    fn steady_input_does_not_get_an_empty_batch_with_every_write() {
+        let inputs = inputs();
+        let plain = inputs.get(0).unwrap();
+        let format = BatchFormat { is_compacted: true, ..BatchFormat::default() };
+        let compacted = Input { format, ..plain.clone() };
+        let mut producer = InputProducer::new(ProducerId(1), TRANSACTIONAL_ID.into(), &inputs);
+        let batches = [&compacted, &compacted, &compacted, &plain, &compacted]
+            .map(|record| producer.produce(vec![record.clone()], Timestamp(0)).len());
+        assert_eq!(batches, [4, 4, 1, 1, 4]);
     }
 
     #[test]
