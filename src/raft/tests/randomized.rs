@@ -166,8 +166,8 @@ fn a_leader_that_receives_no_messages_resigns() {
 #[test]
 fn without_check_quorum_an_isolated_leader_does_not_resign() {
     let (mut cluster, isolated) = elected(0, 3, Defects::NONE.with(Defect::KraftNoCheckQuorum));
-    for row in &mut cluster.cut {
-        row[isolated] = true;
+    for other in 0..3 {
+        cluster.cut[other][isolated] = true;
         cluster.cut[isolated][other] = true;
     }
     cluster.run(Duration::from_secs(30));
@@ -179,8 +179,8 @@ fn a_node_that_was_cut_off_does_not_depose_the_leader() {
     let (mut cluster, leader) = elected(0, 4, Defects::NONE);
     let epoch = cluster.nodes[leader].raft.as_ref().map(Raft::epoch);
     let isolated = (leader + 1) % 3;
-    for row in &mut cluster.cut {
-        row[isolated] = true;
+    for other in 0..3 {
+        cluster.cut[other][isolated] = true;
         cluster.cut[isolated][other] = true;
     }
     cluster.run(Duration::from_secs(20));
