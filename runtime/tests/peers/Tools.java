@@ -3,7 +3,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.*;
 import java.util.*;
 import java.util.stream.Collectors;
-import org.apache.kafka.common.utils.Exit;
+import org.apache.kafka.common.utils.internals.Exit;
 
 /** Runs Kafka's command-line tools one at a time, and prints their exit codes and output. */
 public class Tools {
@@ -111,7 +111,7 @@ public class Tools {
         run("describe what is not there", topics, at("--describe", "--topic", "@nowhere"));
         run("what is under-replicated", topics, at("--describe", "--under-replicated-partitions", "--topic", "@orders"));
         run("list topics", topics, at("--list", "--exclude-internal", "--topic", "@.*"));
-        Main configs = kafka.admin.ConfigCommand::main;
+        Main configs = org.apache.kafka.tools.ConfigCommand::main;
         run("set a topic's setting", configs, at("--alter", "--entity-type", "topics", "--entity-name", "@orders", "--add-config", "max.message.bytes=2000000,cleanup.policy=[compact,delete]"));
         run("set what is unknown", configs, at("--alter", "--entity-type", "topics", "--entity-name", "@orders", "--add-config", "retention.years=1"));
         shows("describe its settings", "max.message.bytes=2000000", configs, at("--describe", "--entity-type", "topics", "--entity-name", "@orders"));
