@@ -15,8 +15,22 @@ pub(super) fn env_var(name: &str) -> Option<String> {
 /// Returns the command that reruns only the calling test, with only this seed.
 #[expect(clippy::disallowed_methods, reason = "the path of the test does not affect any run")]
 pub(super) fn rerun_command(seed: u64) -> String {
-    let program = std::env::current_exe().ok();
-    command(seed, env_var("CARGO_PKG_NAME").as_deref(), program.as_deref(), test_name().as_deref())
+    let program = std::env::current_exe().unwrap_or_default();
+    let package = env_var("CARGO_MANIFEST_DIR").unwrap_or_default();
+    let example = example_name(Path::new(&package), &program);
+    command(seed, env_var("CARGO_PKG_NAME").as_deref(), example.as_deref(), test_name().as_deref())
+}
+
+/// Returns the example of a package from which a test program was built. `cargo test` would not
+/// run its tests unless it is named.
+#[expect(clippy::disallowed_methods, reason = "the names of the examples do not affect any run")]
+pub(super) fn example_name(package: &Path, program: &Path) -> Option<String> {
+    // Cargo appends a hash to the executable's name.
+    let (target, _) = program.file_stem()?.to_str()?.rsplit_once('-')?;
+    let sources = std::fs::read_dir(package.join("examples")).ok()?.flatten();
+    let mut names =
+        sources.filter_map(|source| Some(source.path().file_stem()?.to_str()?.to_owned()));
+    names.find(|name| name.replace('-', "_") == target.replace('-', "_"))
 }
 
 #[expect(clippy::disallowed_methods, reason = "the name of the test does not affect any run")]
@@ -38,19 +52,14 @@ pub(super) fn output_path(scenario: &str, extension: &str) -> PathBuf {
 pub(super) fn command(
     seed: u64,
     package: Option<&str>,
-    program: Option<&Path>,
+    example: Option<&str>,
     test: Option<&str>,
 ) -> String {
     let mut text = format!("SEED={seed} cargo test");
     if let Some(package) = package {
         let _ = write!(text, " -p {package}");
     }
-    let is_example = |program: &&Path| {
-        program.parent().and_then(Path::file_name).is_some_and(|folder| folder == "examples")
-    };
-    let stem = program.filter(is_example).and_then(Path::file_stem).and_then(|stem| stem.to_str());
-    // Cargo appends a hash to the executable's name.
-    if let Some((example, _)) = stem.and_then(|stem| stem.rsplit_once('-')) {
+    if let Some(example) = example {
         let _ = write!(text, " --example {example}");
     }
     if let Some(test) = test {

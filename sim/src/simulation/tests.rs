@@ -10,7 +10,7 @@ use seedlog::op::ConsumedRecord;
 use seedlog_run::execute::around;
 use std::path::Path;
 
-use super::reproduce::command;
+use super::reproduce::{command, example_name};
 use super::*;
 use crate::app::keyed;
 
@@ -62,21 +62,22 @@ fn a_run_with_user_code_is_reproduced_by_its_test() {
 
 #[test]
 fn the_reproduce_command_selects_only_the_calling_test() {
-    let path = |path: &'static str| Some(Path::new(path));
-    let unit = path("/t/debug/deps/clerk-0123456789abcdef");
-    let example = path("/t/debug/examples/my-seats-0123456789abcdef");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let unit = "/t/out/clerk-0123456789abcdef";
+    let example = "/t/out/seats-0123456789abcdef";
     let table = [
         (None, None, "SEED=3 cargo test"),
-        (unit, Some("tests::one"), "SEED=3 cargo test -p mine tests::one -- --exact"),
+        (Some(unit), Some("tests::one"), "SEED=3 cargo test -p mine tests::one -- --exact"),
         (
-            example,
+            Some(example),
             Some("tests::one"),
-            "SEED=3 cargo test -p mine --example my-seats tests::one -- --exact",
+            "SEED=3 cargo test -p mine --example seats tests::one -- --exact",
         ),
     ];
     for (program, test, text) in table {
         let package = program.map(|_| "mine");
-        assert_eq!(command(3, package, program, test), text);
+        let example = program.and_then(|program| example_name(root, Path::new(program)));
+        assert_eq!(command(3, package, example.as_deref(), test), text);
     }
 }
 

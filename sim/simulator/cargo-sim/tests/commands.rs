@@ -8,8 +8,8 @@ const CARGO_RUN: &str = "run --release --bin sim -- ";
 fn stdout(arguments: &str) -> String {
     // The shell that wraps rustc drops `CARGO_BIN_EXE_cargo-sim`, because of its hyphen.
     let test = std::env::current_exe().expect("the test has a path");
-    let directory = test.parent().expect("it is in `deps`");
-    let mut command = Command::new(directory.with_file_name("cargo-sim"));
+    let mut programs = test.ancestors().map(|directory| directory.join("cargo-sim"));
+    let mut command = Command::new(programs.find(|path| path.is_file()).expect("it was built"));
     let output = command.args(arguments.split(' ')).env("CARGO", "echo").output();
     String::from_utf8_lossy(&output.expect("the program starts").stdout).into()
 }
