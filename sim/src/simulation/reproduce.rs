@@ -23,7 +23,6 @@ pub(super) fn rerun_command(seed: u64) -> String {
 
 /// Returns the example of a package from which a test program was built. `cargo test` would not
 /// run its tests unless it is named.
-#[expect(clippy::disallowed_methods, reason = "the names of the examples do not affect any run")]
 pub(super) fn example_name(package: &Path, program: &Path) -> Option<String> {
     // Cargo appends a hash to the executable's name.
     let (target, _) = program.file_stem()?.to_str()?.rsplit_once('-')?;
