@@ -1,5 +1,6 @@
 //! Measures how long an application takes to catch up after the faults of a round.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use seedlog::time::Instant;
@@ -7,17 +8,17 @@ use seedlog::time::Instant;
 use crate::baseline::Baseline;
 use crate::history::{Destination, History, Submission};
 
-/// Returns the time from the end of the faults until the application has handled the inputs from
-/// `first` up to the first burst after that end.
+/// Returns the time from the end of the faults until the application has handled `inputs`, up to
+/// the first burst after that end.
 pub fn recovery_time(
     baseline: &Baseline,
     history: &History,
-    first: usize,
+    inputs: Range<usize>,
     ended: Instant,
 ) -> Option<Duration> {
     let handled = |input: usize| handled_at(baseline, history, input);
     // A later step may wait for the test itself.
-    let inputs = (first..history.inputs().len()).filter(|input| {
+    let inputs = inputs.filter(|input| {
         history.entity_of(*input).start == *input || history.inputs()[*input].written < ended
     });
     let next = (inputs.clone())
@@ -62,8 +63,17 @@ mod tests {
         let at = app.history.active;
         app.history.observed.added_partitions.insert(partition, at);
         let ended = app.wait(300_000).history.active;
-        let time = recovery_time(&copier(), &app.handle(0..4).history, 0, ended);
+        let time = recovery_time(&copier(), &app.handle(0..4).history, 0..4, ended);
         assert_eq!(time.unwrap().as_secs(), 300);
+    }
+
+    #[test]
+    fn the_pause_before_late_inputs_is_not_a_recovery() {
+        let mut app = Builder::new();
+        let ended = app.inputs(2).handle(0..2).wait(1).history.active;
+        app.inputs(2).wait(300_000).inputs(2).handle(4..6);
+        let seconds = |inputs| recovery_time(&copier(), &app.history, inputs, ended).unwrap();
+        assert_eq!([0..4, 0..6].map(|inputs| seconds(inputs).as_secs()), [0, 300]);
     }
 
     #[test]
@@ -78,7 +88,7 @@ mod tests {
         let mut app = Builder::new();
         let ended = app.inputs(4).history.active;
         app.handle(0..4).wait(200_000).send_to("receipts", 0..4, Sent::Written);
-        let time = recovery_time(&baseline, &app.history, 0, ended);
+        let time = recovery_time(&baseline, &app.history, 0..4, ended);
         assert_eq!(time.unwrap().as_secs(), 200);
     }
 }

@@ -156,8 +156,10 @@ impl<'a> Rounds<'a> {
         self.round.was_restarted = self.watchdog.has_restarted;
         self.round.fired = self.faults.fired().cloned().collect();
         if let Some(ended) = self.faults.ended_at.filter(|_| !self.round.was_restarted) {
-            let first = self.round.inputs.start;
-            self.round.recovery = recovery_time(self.baseline, &app.history, first, ended);
+            // The test itself waits for minutes before it sends the late inputs.
+            let end = self.round.first_late_input.unwrap_or(app.history.inputs().len());
+            let inputs = self.round.inputs.start..end;
+            self.round.recovery = recovery_time(self.baseline, &app.history, inputs, ended);
         }
         info!(miss = ?self.round.miss, recovery = ?self.round.recovery, "the round ends");
     }
