@@ -2,6 +2,5 @@
 //!
 //! This crate is internal and has no stable API. Use the `sim` command.
 
-pub mod cause;
 pub mod stores;
 pub mod text;

@@ -31,8 +31,7 @@ pub fn text(id: &str) -> &'static str {
     if let Some(rule) = rules::find(id) {
         return rule.summary;
     }
-    let mut all = Cause::OF_CLUSTERS.iter().chain(Cause::OF_APPLICATIONS);
-    let known = all.find(|cause| cause.id() == id && **cause != Cause::Unknown);
+    let known = Cause::ALL.iter().find(|cause| cause.id() == id && **cause != Cause::Unknown);
     known.map_or("unknown", |cause| cause.text())
 }
 

@@ -1,6 +1,6 @@
 //! The rules of `sim check`: the name in the brackets of a finding, and what it means.
 //!
-//! A finding can also have the name of any other cause in `Cause::OF_CLUSTERS`.
+//! A finding can also have the name of any other cause in `Cause::ALL`.
 
 pub struct Rule {
     pub id: &'static str,

@@ -69,7 +69,7 @@ fn of_duplicate(baseline: &Baseline, input: usize, destination: &Destination) ->
 
 /// Returns the statement about faults that a deployment may rule out, or that it handles by hand.
 fn of_policy(diagnosis: &Diagnosis, faults: &[Fault]) -> Option<Proposal> {
-    if diagnosis.cause == Cause::BlockedByBadRecord {
+    if diagnosis.cause == Cause::PoisonRecord {
         let condition = "the service stops at a bad record on purpose";
         return Some(Proposal::new(condition, "skip", diagnosis.cause.id()));
     }

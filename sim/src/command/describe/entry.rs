@@ -1,8 +1,9 @@
 //! The identifiers of all kinds in one form.
 
 use clap::ValueEnum;
-use seedlog_judge::diagnosis::{self, Cause, Definition};
+use seedlog_judge::diagnosis::{self, Definition};
 use seedlog_judge::undecided;
+use seedlog_run::cause::Cause;
 use serde::Serialize;
 
 use super::excerpts::{BY_CAUSE, Excerpt};
@@ -175,35 +176,35 @@ fn causes() -> Vec<Section> {
         kind: Kind::Cause,
         title: group.title,
         introduction: group.introduction,
-        entries: group.causes.iter().map(cause_of_test).collect(),
+        entries: group.causes.iter().copied().map(cause_of_test).collect(),
     }));
     all.push(Section {
         kind: Kind::Cause,
         title: CLUSTER_CAUSES,
         introduction: OF_CLUSTERS,
-        entries: Cause::OF_CLUSTERS
-            .iter()
-            .map(|cause| cause_entry(*cause, cause.text(), cause.general_fix()))
-            .collect(),
+        entries: Cause::ALL.iter().copied().map(cause_of_cluster).collect(),
     });
     all
 }
 
-fn cause_of_test(definition: &Definition) -> Entry {
-    let Definition { cause, text, fix, seen, .. } = *definition;
+fn cause_of_test(cause: diagnosis::Cause) -> Entry {
+    let Definition { text, fix, seen, .. } = *cause.definition();
+    let is_unknown = cause == diagnosis::Cause::Unknown;
     Entry {
+        id: cause.id(),
+        summary: sentence(if is_unknown { "the traffic matches no known pattern" } else { text }),
         details: format!("What the test saw: {seen}"),
+        advice: sentence(fix),
         excerpts: BY_CAUSE.get(cause.id()).map_or(&[], Vec::as_slice),
-        ..cause_entry(cause, text, fix)
     }
 }
 
-fn cause_entry(cause: Cause, text: &str, fix: &str) -> Entry {
+fn cause_of_cluster(cause: Cause) -> Entry {
     let summary = FULL_SUMMARIES.iter().find(|summary| summary.cause == cause);
     Entry {
         id: cause.id(),
-        summary: summary.map_or_else(|| sentence(text), |summary| summary.text.into()),
-        advice: sentence(fix),
+        summary: summary.map_or_else(|| sentence(cause.text()), |summary| summary.text.into()),
+        advice: sentence(cause.general_fix()),
         ..Entry::default()
     }
 }
@@ -215,7 +216,6 @@ struct Summary {
 
 /// The causes whose text makes sense only as a part of a report.
 const FULL_SUMMARIES: &[Summary] = &[
-    Summary { cause: Cause::Unknown, text: "The traffic matches no known pattern." },
     Summary {
         cause: Cause::Acks1,
         text: "With acks=1, the leader acknowledged records before any follower had them.",

@@ -7,7 +7,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::{Args as _, Command};
-use seedlog_judge::diagnosis::{self, Definition};
 use serde_json::{Map, Value};
 
 use super::entry::{CLUSTER_CAUSES, Entry, Kind, Section, sections};
@@ -15,7 +14,6 @@ use crate::command::test::TestArgs;
 
 const KEYS_PAGE: &str = "docs/reference/seedlog-toml.md";
 const SCHEMA_FILE: &str = "docs/reference/seedlog.schema.json";
-const WORDING_FILE: &str = "crates/catalog/src/cause/generated.rs";
 /// The most values of a key that its row lists.
 const MAX_LISTED: usize = 8;
 /// The tables that only `sim test` writes. The schema describes them, and the page does not.
@@ -168,25 +166,9 @@ impl Block {
     }
 }
 
-/// Returns the catalog's copy of the texts and the fixes of the causes.
-fn wording() -> String {
-    let file = fs::read_to_string(path(WORDING_FILE)).unwrap();
-    let (before, rest) = file.split_once("// generated\n").expect("the block has a start");
-    let (_, after) = rest.split_once("// end generated").expect("the block has an end");
-    let mut all = Vec::from_iter(diagnosis::SECTIONS.iter().flat_map(|section| section.causes));
-    all.sort_by_key(|definition| definition.cause);
-    let mut arms = String::new();
-    for Definition { cause, text, fix, .. } in all {
-        writeln!(arms, "        Cause::{cause:?} => Wording::new(").unwrap();
-        writeln!(arms, "            {text:?},\n            {fix:?},\n        ),").unwrap();
-    }
-    format!("{before}// generated\n{arms}        // end generated{after}")
-}
-
 /// Returns whether a file has a text, or has now been given it.
 fn is_current(file: &str, text: &str) -> bool {
     let has_text = fs::read_to_string(path(file)).is_ok_and(|found| found == text);
-    // Writing an unchanged source file would rebuild its crate.
     if !has_text && std::env::var_os("UPDATE_DOCS").is_some() {
         fs::write(path(file), text).unwrap();
         return true;
@@ -205,9 +187,6 @@ fn the_generated_pages_are_up_to_date() {
     }
     if !is_current(SCHEMA_FILE, &super::schema()) {
         stale.push(SCHEMA_FILE);
-    }
-    if !is_current(WORDING_FILE, &wording()) {
-        stale.push(WORDING_FILE);
     }
     assert!(
         stale.is_empty(),

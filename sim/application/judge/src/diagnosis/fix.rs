@@ -3,7 +3,6 @@
 
 use seedlog::message::Api;
 
-use super::causes::Definition;
 use super::software::{Product, product};
 use super::{Cause, Culprit, Detail, Evidence, Explanation, Software};
 use crate::fault::Action;
@@ -149,18 +148,16 @@ fn manual_commits(software: Software) -> Option<&'static str> {
 
 /// Returns the setting that removes a cause, for a client that has its own name for it.
 const fn client_setting(cause: Cause, software: Software) -> Option<&'static str> {
-    use Cause::{AbortedInputProcessed, NewPartitionUnread};
+    use Cause::{NewPartition, ReadUncommitted};
     use Software::*;
     Some(match (cause, software) {
-        (AbortedInputProcessed, FranzGo) => "kgo.FetchIsolationLevel(kgo.ReadCommitted())",
-        (AbortedInputProcessed, Sarama | Watermill) => {
-            "Consumer.IsolationLevel = sarama.ReadCommitted"
-        }
-        (AbortedInputProcessed, KafkaJs) => "readUncommitted: false",
-        (AbortedInputProcessed, Aiokafka) => "isolation_level=\"read_committed\"",
-        (AbortedInputProcessed, Spring) => "spring.kafka.consumer.isolation-level=read_committed",
-        (AbortedInputProcessed, Connect) => "consumer.override.isolation.level=read_committed",
-        (NewPartitionUnread, KafkaGo) => "WatchPartitionChanges: true, with a GroupID",
+        (ReadUncommitted, FranzGo) => "kgo.FetchIsolationLevel(kgo.ReadCommitted())",
+        (ReadUncommitted, Sarama | Watermill) => "Consumer.IsolationLevel = sarama.ReadCommitted",
+        (ReadUncommitted, KafkaJs) => "readUncommitted: false",
+        (ReadUncommitted, Aiokafka) => "isolation_level=\"read_committed\"",
+        (ReadUncommitted, Spring) => "spring.kafka.consumer.isolation-level=read_committed",
+        (ReadUncommitted, Connect) => "consumer.override.isolation.level=read_committed",
+        (NewPartition, KafkaGo) => "WatchPartitionChanges: true, with a GroupID",
         _ => return None,
     })
 }
@@ -243,7 +240,7 @@ impl Evidence<'_> {
             Some(Detail::Advice(text)) => fix.text.clone_from(text),
             Some(Detail::UnsentAtShutdown | Detail::AfterEarlyCommit) | None => {}
         }
-        if let Some(refine) = Definition::of(cause).hooks.refine_fix {
+        if let Some(refine) = cause.definition().hooks.refine_fix {
             let has_detail = explanation.detail.is_some();
             let is_general = !has_detail && fix.text == cause.general_fix();
             let may_advise_on_commits =

@@ -2,7 +2,8 @@
 //!
 //! Each cause has a module in `causes`, with its text, fix, conditions and examples. A diagnosis
 //! collects the `symptoms` of a violation, and takes the first condition of `precedence` that
-//! holds for them. Modules such as `loss`, `duplicate` and `stuck` find those symptoms.
+//! holds for them. Modules such as `loss`, `duplicate` and `stuck` find those symptoms. For
+//! a loss, the first wrong step in the trace of the input chooses the conditions.
 //!
 //! `invariant`, `outcome` and `extra_success` apply to a test file, and follow a whole `entity`.
 //! `container` applies the causes of an image, which need reruns.
@@ -16,6 +17,7 @@ mod causes;
 mod check;
 mod container;
 mod crash;
+mod culprit;
 mod dependency;
 mod dropped;
 mod duplicate;
@@ -41,6 +43,7 @@ mod replication;
 mod requests;
 mod shutdown;
 mod software;
+mod specific_fixes;
 mod state;
 mod step;
 mod store_error;
@@ -54,7 +57,6 @@ use std::ops::Range;
 
 use seedlog::collections::CollectTree as _;
 use seedlog::time::Instant;
-pub use seedlog_catalog::cause::{Cause, Culprit, Software};
 use seedlog_catalog::stores::StoreKind;
 use seedlog_catalog::text::counted;
 
@@ -70,8 +72,9 @@ use crate::verdict::{Judgment, Problem, Violation, bad_rows, unfinished};
 pub use affected::{AffectedInput, affected_inputs};
 pub(crate) use causes::idle_member::idle_member_fact;
 pub(crate) use causes::unstable_group_id::writers;
-pub use causes::{Definition, SECTIONS, Section};
+pub use causes::{Cause, Definition, SECTIONS, Section};
 pub use container::container_fact;
+pub use culprit::Culprit;
 pub use extra_success::diagnose_extra_success;
 use fix::Fix;
 pub(crate) use invariant::diagnose_invariant;
@@ -80,7 +83,7 @@ pub(crate) use ordering::{Delivered, diagnose_race_without_faults};
 pub use race::{HandlerRequest, Interleaving};
 pub(crate) use recovery::{diagnose_lasting_failure, diagnose_recovery};
 pub use requests::{Arrival, Passed, RequestType, SentRequest};
-pub use software::{framework_name, recognize};
+pub use software::{Software, framework_name, recognize};
 use symptoms::Symptoms;
 pub use timeline::{Fact, FactKind, insert_logged};
 
@@ -226,12 +229,12 @@ impl Explanation {
             return "at shutdown, offsets are committed for records whose output was never sent"
                 .into();
         }
-        let in_store = Definition::of(self.cause).hooks.text_in_store.zip(self.store);
+        let in_store = self.cause.definition().hooks.text_in_store.zip(self.store);
         in_store.map_or_else(|| self.cause.text().into(), |(word, store)| word(store))
     }
 
     fn fix_in_store(&self) -> Option<String> {
-        Some(Definition::of(self.cause).hooks.fix_in_store?(self.store?))
+        Some(self.cause.definition().hooks.fix_in_store?(self.store?))
     }
 
     fn with_detail(self, detail: Detail) -> Explanation {

@@ -1,7 +1,41 @@
 //! Recognizes the framework or the client of a process. This shapes the wording, never the verdict.
 
-use super::Software;
 use crate::history::Signature;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Software {
+    Streams,
+    Connect,
+    Spring,
+    Reactor,
+    Watermill,
+    Faust,
+    Quix,
+    Bytewax,
+    Librdkafka,
+    KafkaGo,
+    Sarama,
+    FranzGo,
+    KafkaJs,
+    Aiokafka,
+    Other,
+}
+
+impl Software {
+    /// Returns the client below a framework, or the software itself.
+    pub fn client(self) -> Software {
+        use Software::*;
+        if matches!(self, Quix | Bytewax) {
+            Librdkafka
+        } else if self == Watermill {
+            Sarama
+        } else if self == Faust {
+            Aiokafka
+        } else {
+            self
+        }
+    }
+}
 
 /// Software whose users change its settings, and not its use of the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -262,7 +262,7 @@ fn a_wrong_order_in_a_rebalance_names_both_instances() {
 
 #[test]
 fn a_setting_has_the_name_that_the_client_gives_it() {
-    let aborted = row(AbortedInputProcessed, copier, |app| {
+    let aborted = row(ReadUncommitted, copier, |app| {
         app.library("kgo").extra(ExtraKind::Aborted(2)).copy_all()
     });
     assert!(diagnosis(&aborted, Violation::Claim(Kind::Duplicated)).fix.contains("kgo.Fetch"));

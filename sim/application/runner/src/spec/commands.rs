@@ -317,8 +317,7 @@ impl Test {
             Spec { fault: Some(faults.to_vec()), allow_remote: false, ..self.spec.clone() };
         let directory = &self.application_directory;
         // These say what is right. The others only choose the faults and the findings of a search.
-        spec.skip
-            .retain(|name| [Kind::Stuck.key(), Cause::BlockedByBadRecord.id()].contains(&&**name));
+        spec.skip.retain(|name| [Kind::Stuck.key(), Cause::PoisonRecord.id()].contains(&&**name));
         spec.allow_repeated_inputs = self.intent.allows_repeated_inputs
             && faults.iter().any(|fault| fault.action.repeats_inputs());
         // The file must also work with --kafka, and on a system without the simulated clock.

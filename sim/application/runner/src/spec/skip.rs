@@ -40,6 +40,6 @@ pub fn cause_hint(name: &str, known: &[&str]) -> String {
 }
 
 pub fn known_causes() -> Vec<Cause> {
-    let others = [Cause::OF_CLUSTERS, Cause::OF_CONTAINERS, &[Cause::Unknown]].concat();
-    Cause::ALL.iter().copied().filter(|cause| !others.contains(cause)).collect()
+    let others = [Cause::OF_CONTAINERS, &[Cause::Unknown]].concat();
+    Cause::VARIANTS.iter().copied().filter(|cause| !others.contains(cause)).collect()
 }

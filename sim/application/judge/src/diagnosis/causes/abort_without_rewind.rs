@@ -8,7 +8,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::EventKind;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::AbortWithoutRewind,
     text: "the inputs of an aborted transaction are not processed again",
     fix: "after an abort, seek the consumer back to its committed offsets",
     seen: "After an abort or a fencing error, the instance continued without fetching the input \

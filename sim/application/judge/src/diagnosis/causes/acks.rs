@@ -7,7 +7,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::Batch;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::Acks,
     text: "the producer does not wait for replication",
     fix: "set acks=all",
     seen: "A record that was sent with `acks=0` or `acks=1` is not in the log.",

@@ -10,7 +10,6 @@ use crate::history::{Fetch, History};
 use crate::tokens::token;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::AssumedOrder,
     text: "the result depends on the order of inputs in different partitions, which Kafka does not \
         keep",
     fix: "store an input that comes early until the other arrives, or send both to one topic with \

@@ -8,7 +8,6 @@ use crate::diagnosis::crash::{CrashedWrite, WrongTable};
 use crate::diagnosis::{Cause, Evidence, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::AsynchronousCommit,
     text: "the database confirms a commit before it is on disk, and loses it in a crash",
     fix: "turn on synchronous commits for these transactions",
     seen: "A database crash lost a row whose commit had not waited for the disk.",

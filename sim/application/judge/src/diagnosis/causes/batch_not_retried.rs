@@ -5,7 +5,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::Batch;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::BatchNotRetried,
     text: "the client never retried a rejected batch, after the broker had accepted a later one",
     fix: "allow one request in flight (max.in.flight.requests.per.connection=1)",
     seen: "The client dropped a batch after a retriable error, when a later batch was accepted.",

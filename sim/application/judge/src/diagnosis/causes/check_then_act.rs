@@ -8,7 +8,6 @@ use crate::diagnosis::{Cause, Explanation};
 use crate::history::History;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::CheckThenAct,
     text: "two handlers read the same data before either has committed, and both act on what they \
         read (check-then-act)",
     fix: "lock the data when reading it, or repeat the condition in the write and check its \

@@ -5,7 +5,6 @@ use crate::diagnosis::{Cause, Explanation};
 use crate::history::{Batch, History};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::CommitAfterFailedSend,
     text: "a transaction was committed although one of its sends failed",
     fix: "wait for the result of every send before the commit, and abort if one failed; this \
         client does not do that for you",

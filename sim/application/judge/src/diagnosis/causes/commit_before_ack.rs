@@ -10,7 +10,6 @@ use crate::history::{Batch, History};
 use crate::instance::Instance;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::CommitBeforeAck,
     text: "offsets are committed before the output is acknowledged",
     fix: "commit last, after flushing the producer and checking its results, or use a \
         transaction",

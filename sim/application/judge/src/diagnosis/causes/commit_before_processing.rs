@@ -18,7 +18,6 @@ use crate::history::{Batch, Commit, CommitIndex, History, Partition};
 use crate::instance::Instance;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::CommitBeforeProcessing,
     text: "offsets are committed before their records are processed",
     fix: "commit offsets only explicitly, when all records up to them are processed and their \
         outputs are acknowledged",

@@ -5,7 +5,6 @@ use crate::diagnosis::redelivery::Rewind;
 use crate::diagnosis::{Cause, Evidence, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::CommitNotUsed,
     text: "an instance read and processed records that its group had already committed",
     fix: "resume at the committed offset after each start and assignment, not at a position from \
         earlier; if you store positions elsewhere, store them with the output",

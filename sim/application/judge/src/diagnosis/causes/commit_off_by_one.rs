@@ -6,7 +6,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::Commit;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::CommitOffByOne,
     text: "the committed offset is that of the last processed record, so the next reader processes \
         it again",
     fix: "commit the offset of the last processed record plus one",

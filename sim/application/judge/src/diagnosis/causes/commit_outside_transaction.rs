@@ -8,7 +8,6 @@ use crate::diagnosis::loss::Loss;
 use crate::diagnosis::{Cause, Evidence, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::CommitOutsideTransaction,
     text: "offsets are committed outside the transaction that writes the output",
     fix: "commit them with sendOffsetsToTransaction and the consumer's group metadata",
     seen: "The application uses transactions, but committed its offsets outside them.",

@@ -5,7 +5,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::{Event, Hang};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::CrashLoop,
     text: "every new instance exits before it finishes the waiting inputs",
     fix: "find the error in the application's log; a new instance must accept inputs that are \
         delivered again, and whatever a stopped instance has left behind",

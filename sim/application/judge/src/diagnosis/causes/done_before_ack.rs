@@ -5,7 +5,6 @@ use crate::diagnosis::producer::Uncommitted;
 use crate::diagnosis::{Cause, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::DoneBeforeAck,
     text: "the producer treats a record as done before it is acknowledged, and never sends it \
         again",
     fix: "wait for the acknowledgment of a record before you treat it as done at its source",

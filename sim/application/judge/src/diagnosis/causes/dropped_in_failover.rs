@@ -7,7 +7,6 @@ use crate::diagnosis::loss::Loss;
 use crate::diagnosis::{Cause, Evidence, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::DroppedInFailover,
     text: "a send was not retried after its leader had changed, and its offset was committed",
     fix: "turn on retries, and check the result of each send; if that was a success, the client \
         has a bug",

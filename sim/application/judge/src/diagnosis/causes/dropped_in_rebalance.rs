@@ -10,7 +10,6 @@ use crate::diagnosis::loss::Loss;
 use crate::diagnosis::{Cause, Evidence, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::DroppedInRebalance,
     text: "records that were fetched before a rebalance got no output, and their offsets were \
         committed",
     fix: "when partitions are revoked, finish and flush their records before the commit; if you \

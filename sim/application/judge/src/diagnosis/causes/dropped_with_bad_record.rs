@@ -7,7 +7,6 @@ use crate::history::Commit;
 use crate::verdict::Waits;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::DroppedWithBadRecord,
     text: "good records are dropped together with a bad one next to them",
     fix: "handle the error for each record, and process the rest of its batch",
     seen: "Good inputs next to a bad record were committed without an output.",

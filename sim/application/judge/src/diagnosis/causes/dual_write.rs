@@ -9,7 +9,6 @@ use crate::diagnosis::{Cause, Explanation};
 use crate::history::Destination;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::DualWrite,
     text: "the database and another system are written one after the other, and nothing completes \
         the second write after a failure (dual write)",
     fix: "write the event to an outbox table in the same transaction, and send it from there; a \

@@ -5,7 +5,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::{EventKind, Hang};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::EndlessRebalance,
     text: "the application keeps rejoining its group, and never finishes the waiting inputs",
     fix: "find in the application's log why it rejoins; if the records of one poll take longer \
         than max.poll.interval.ms, poll fewer records or raise that setting",

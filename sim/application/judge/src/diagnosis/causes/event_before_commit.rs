@@ -10,7 +10,6 @@ use crate::diagnosis::{Cause, Explanation};
 use crate::history::{History, Logged};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::EventBeforeCommit,
     text: "an event is published before the transaction that it announces is committed",
     fix: "publish after the commit, or write the event to an outbox in the same transaction",
     seen: "An event was readable while the transaction of its row was open. Its handler or an \

@@ -5,7 +5,6 @@ use crate::diagnosis::{Cause, Explanation};
 use crate::history::Batch;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::FailedSendDropped,
     text: "a send failed, and its record was treated as done and never sent again",
     fix: "wait for the result of every send; after a failure, retry or report the error, and keep \
         the record",

@@ -6,7 +6,6 @@ use crate::diagnosis::{Cause, Explanation};
 use crate::history::History;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::FailedSendOvertaken,
     text: "a send failed, and later records were written before its input was delivered again",
     fix: "await each send before the next with the same key, or use a transaction",
     seen: "A send failed, and a later one with the same key was written before the input was \

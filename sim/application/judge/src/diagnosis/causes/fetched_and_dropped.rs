@@ -7,7 +7,6 @@ use crate::fault::Class;
 use crate::tokens::token;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::FetchedAndDropped,
     text: "an instance fetched records, wrote no output for them, and went on with later ones",
     fix: "keep each fetched record until its output is written; look for a buffer or a batch that \
         is cleared, cut short or full, and for an ignored exception",

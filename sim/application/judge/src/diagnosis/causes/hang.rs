@@ -13,7 +13,6 @@ use crate::pace::keeps_input_idle;
 use crate::verdict::missing;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::Hang,
     text: "the application keeps running, but no longer finishes these inputs",
     fix: "give every call a timeout; after an error, reconnect and resume the work, or exit so \
         that the application is restarted",

@@ -6,7 +6,6 @@ use crate::diagnosis::loss::Loss;
 use crate::diagnosis::{Cause, Evidence, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::HighestOffset,
     text: "the offset of a finished record is committed while earlier records are unfinished",
     fix: "commit only up to the first record of each partition whose output is not acknowledged",
     seen: "Records were processed concurrently. The commit for a later record passed an earlier \

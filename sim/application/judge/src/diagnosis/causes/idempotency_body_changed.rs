@@ -5,7 +5,6 @@ use crate::diagnosis::dependency::KnownKey;
 use crate::diagnosis::{Cause, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::IdempotencyBodyChanged,
     text: "a call is repeated with the same idempotency key and a different body, so the API \
         rejects it",
     fix: "derive the whole body from the input, or store it before the first attempt and send it \

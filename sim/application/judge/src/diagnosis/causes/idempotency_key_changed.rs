@@ -5,7 +5,6 @@ use crate::diagnosis::dependency::RepeatedRequests;
 use crate::diagnosis::{Cause, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::IdempotencyKeyChanged,
     text: "a call that had taken effect is repeated with a different idempotency key",
     fix: "derive the key from the ID of the input, so that it is the same after a retry or a \
         restart",

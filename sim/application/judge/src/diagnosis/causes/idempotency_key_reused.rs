@@ -5,7 +5,6 @@ use crate::diagnosis::dependency::KnownKey;
 use crate::diagnosis::{Cause, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::IdempotencyKeyReused,
     text: "calls for different inputs have the same idempotency key, so the later one has no \
         effect",
     fix: "derive the key from the ID of the input, so that no other input has it",

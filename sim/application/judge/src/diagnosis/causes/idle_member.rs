@@ -1,11 +1,10 @@
 //! The cause `idle-member`.
 
 use super::{Definition, Hooks};
-use crate::diagnosis::{Cause, Fact, FactKind};
+use crate::diagnosis::{Fact, FactKind};
 use crate::history::History;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::IdleMember,
     text: "one instance has several members in its group, and does not process the partitions of \
         one of them",
     fix: "create one consumer for the group in each instance, or process the records of every \

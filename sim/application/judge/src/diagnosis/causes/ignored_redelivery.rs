@@ -10,7 +10,6 @@ use crate::history::Commit;
 use crate::verdict::missing;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::IgnoredRedelivery,
     text: "records that are delivered again are ignored, although their output was never written",
     fix: "mark a record as done only after its output is acknowledged",
     seen: "Unfinished inputs were delivered again, but the instance handled only new ones.",

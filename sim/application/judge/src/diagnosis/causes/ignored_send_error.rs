@@ -6,7 +6,6 @@ use crate::diagnosis::loss::{Loss, PassedError};
 use crate::diagnosis::{Cause, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::IgnoredSendError,
     text: "a send failed, and the offset of its input was committed anyway",
     fix: "check the result of every send; after a failure, retry or stop without committing",
     seen: "A send failed once, and the offset was committed anyway.",

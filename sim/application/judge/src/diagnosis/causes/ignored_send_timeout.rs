@@ -5,7 +5,6 @@ use crate::diagnosis::loss::Loss;
 use crate::diagnosis::{Cause, Evidence, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::IgnoredSendTimeout,
     text: "a send got no response for a long time, and the offset of its input was then committed \
         anyway",
     fix: "treat a timeout of a send or a flush as a failure: send the record again, or stop \

@@ -6,7 +6,6 @@ use crate::diagnosis::{Cause, Explanation};
 use crate::history::History;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::IncompatibleVersions,
     text: "one version of the application repeats the work that the other version has done for an \
         input",
     fix: "let each version recognize the markers and keys that the other writes; change their \

@@ -7,7 +7,6 @@ use crate::tokens::token;
 use crate::verdict::Problem;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::InputNotDeduplicated,
     text: "the input topic has a record twice, and both copies are processed",
     fix: "skip an input whose ID is known, and store that ID together with the output; offsets and \
         transactions cannot tell that two records are the same",

@@ -8,7 +8,6 @@ use crate::history::History;
 use crate::tokens::token;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::LateCommitPassed,
     text: "a poller moves past a row whose transaction is committed after that of a later row",
     fix: "mark or delete each row when it is done, instead of polling for higher IDs or later \
         times",

@@ -19,7 +19,6 @@ use crate::history::{History, Logged};
 use crate::instance::Instance;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::LockExpired,
     text: "a lock expires while its holder is still working, and another instance takes it",
     fix: "make the write itself conditional or idempotent, such as with a fencing token; a pause \
         can outlast any expiry",

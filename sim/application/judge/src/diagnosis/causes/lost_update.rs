@@ -11,7 +11,6 @@ use crate::history::{Field, History};
 use crate::tokens::may_have_token;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::LostUpdate,
     text: "a handler writes on the basis of a row that another handler has changed since it was \
         read (lost update)",
     fix: "lock the row with SELECT ... FOR UPDATE, or compute the new value in the UPDATE; to skip \

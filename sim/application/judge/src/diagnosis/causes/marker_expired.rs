@@ -8,7 +8,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::Destination;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::MarkerExpired,
     text: "the marker of a processed input expires before the input is delivered again",
     fix: "keep the marker for as long as the input can be delivered again, such as the retention \
         of its topic, or make the work idempotent",

@@ -8,7 +8,6 @@ use crate::diagnosis::dependency::{LostCalls, RepeatedCall};
 use crate::diagnosis::{Cause, Detail, Evidence, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::MarkerInSeparateTransaction,
     text: "an input is marked as done in a different transaction from its work",
     fix: "check for the marker, write it and write the result in one transaction or script; if \
         they are in different systems, make the work idempotent",

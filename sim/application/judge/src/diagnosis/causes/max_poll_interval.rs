@@ -10,7 +10,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::{EventKind, Fetch, describe_duration};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::PollIntervalExceeded,
     text: "the work between two polls takes longer than max.poll.interval.ms, so the consumer \
         leaves its group before it commits",
     fix: "take fewer records in each poll (max.poll.records), raise max.poll.interval.ms, or pause \
@@ -64,18 +63,18 @@ fn explain_slow_poll(
         describe_duration(elapsed),
         interval.as_millis()
     );
-    is_explained.then(|| Explanation::new(Cause::PollIntervalExceeded, by).with_fact(left.at, text))
+    is_explained.then(|| Explanation::new(Cause::MaxPollInterval, by).with_fact(left.at, text))
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::diagnosis::Cause::{PollIntervalExceeded, Unknown};
+    use crate::diagnosis::Cause::{MaxPollInterval, Unknown};
     use crate::diagnosis::causes::tests::{Example, duplicated};
     use crate::fault::Action::Backlog;
     use crate::fixtures::copier;
 
     pub const EXAMPLES: &[Example] = &[
-        duplicated(PollIntervalExceeded, copier, |app| {
+        duplicated(MaxPollInterval, copier, |app| {
             app.fault(Backlog).copy_all().leave_after(300_000).handle(0..4)
         }),
         duplicated(Unknown, copier, |app| {

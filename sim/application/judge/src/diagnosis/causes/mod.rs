@@ -101,13 +101,12 @@ pub(super) mod write_skew;
 pub(super) mod zombie;
 
 use seedlog_catalog::stores::StoreKind;
+use serde::{Deserialize, Serialize};
+use strum::{IntoStaticStr, VariantArray};
 
-use super::Cause;
 use super::fix::FixContext;
 
 pub struct Definition {
-    pub cause: Cause,
-    /// The source of [`Cause::text`] and [`Cause::general_fix`], which return generated copies.
     pub text: &'static str,
     pub fix: &'static str,
     /// Its conditions in the words of the manual.
@@ -129,10 +128,21 @@ impl Hooks {
     const NONE: Hooks = Hooks { text_in_store: None, fix_in_store: None, refine_fix: None };
 }
 
-impl Definition {
-    pub(super) fn of(cause: Cause) -> &'static Definition {
-        let mut all = SECTIONS.iter().flat_map(|section| section.causes);
-        all.find(|definition| definition.cause == cause).expect("a section lists each cause")
+impl Cause {
+    /// The causes that `sim test` finds by running an image in another way.
+    pub const OF_CONTAINERS: &[Cause] = &[Cause::SignalNotForwarded, Cause::StateOutsideVolume];
+
+    /// Returns the stable identifier in JSON and in `--skip`.
+    pub fn id(self) -> &'static str {
+        self.into()
+    }
+
+    pub const fn text(self) -> &'static str {
+        self.definition().text
+    }
+
+    pub const fn general_fix(self) -> &'static str {
+        self.definition().fix
     }
 }
 
@@ -140,171 +150,168 @@ impl Definition {
 pub struct Section {
     pub title: &'static str,
     pub introduction: &'static str,
-    pub causes: &'static [Definition],
+    pub causes: &'static [Cause],
 }
 
-pub const SECTIONS: &[Section] = &[
-    Section {
-        title: "Work is marked as done too early",
-        introduction: "",
-        causes: &[
-            commit_before_ack::DEFINITION,
-            commit_before_processing::DEFINITION,
-            highest_offset::DEFINITION,
-            response_before_ack::DEFINITION,
-            done_before_ack::DEFINITION,
-            position_before_ack::DEFINITION,
-        ],
-    },
-    Section {
-        title: "A failed send is not handled",
-        introduction: "",
-        causes: &[
-            ignored_send_error::DEFINITION,
-            retries_exhausted::DEFINITION,
-            ignored_send_timeout::DEFINITION,
-            failed_send_dropped::DEFINITION,
-            rejected_as_invalid::DEFINITION,
-            acks::DEFINITION,
-            sequence_reused::DEFINITION,
-            batch_not_retried::DEFINITION,
-            dropped_in_failover::DEFINITION,
-        ],
-    },
-    Section {
-        title: "Inputs are skipped",
-        introduction: "",
-        causes: &[
-            skipped::DEFINITION,
-            start_at_end::DEFINITION,
-            ignored_redelivery::DEFINITION,
-            fetched_and_dropped::DEFINITION,
-            registry_error_skipped::DEFINITION,
-            dropped_with_bad_record::DEFINITION,
-            new_partition::DEFINITION,
-            offsets_expired::DEFINITION,
-        ],
-    },
-    Section {
-        title: "Shutdowns and rebalances",
-        introduction: "Causes of this group need no crash. An ordinary deploy or a backlog is \
-            enough. If an instance commits after SIGTERM and has sent nothing for the input, the \
-            culprit may also be a client that discards records as it closes.",
-        causes: &[
-            dropped_in_rebalance::DEFINITION,
-            no_flush_at_shutdown::DEFINITION,
-            no_commit_at_shutdown::DEFINITION,
-            no_commit_at_revocation::DEFINITION,
-            slow_shutdown::DEFINITION,
-            max_poll_interval::DEFINITION,
-        ],
-    },
-    Section {
-        title: "Duplicates",
-        introduction: "",
-        causes: &[
-            reprocessing::DEFINITION,
-            non_idempotent_write::DEFINITION,
-            retry_without_idempotence::DEFINITION,
-            resend::DEFINITION,
-            resend_after_restart::DEFINITION,
-            zombie::DEFINITION,
-            commit_off_by_one::DEFINITION,
-            offset_rewound::DEFINITION,
-            commit_not_used::DEFINITION,
-            unstable_group_id::DEFINITION,
-            input_not_deduplicated::DEFINITION,
-        ],
-    },
-    Section {
-        title: "Kafka transactions",
-        introduction: "",
-        causes: &[
-            commit_outside_transaction::DEFINITION,
-            output_outside_transaction::DEFINITION,
-            commit_after_failed_send::DEFINITION,
-            abort_without_rewind::DEFINITION,
-            transaction_repeated::DEFINITION,
-            unfenced_commit::DEFINITION,
-            read_uncommitted::DEFINITION,
-        ],
-    },
-    Section {
-        title: "Order and state",
-        introduction: "",
-        causes: &[
-            out_of_order_processing::DEFINITION,
-            retry_reorders::DEFINITION,
-            stale_write::DEFINITION,
-            assumed_order::DEFINITION,
-            failed_send_overtaken::DEFINITION,
-            partitioner::DEFINITION,
-            table_not_loaded::DEFINITION,
-            state_lost::DEFINITION,
-            state_updated_twice::DEFINITION,
-        ],
-    },
-    Section {
-        title: "The application stops making progress",
-        introduction: "",
-        causes: &[
-            hang::DEFINITION,
-            idle_member::DEFINITION,
-            crash_loop::DEFINITION,
-            endless_rebalance::DEFINITION,
-            offset_fetch_not_retried::DEFINITION,
-            stop_at_gap::DEFINITION,
-            unreadable_batch::DEFINITION,
-            poison_record::DEFINITION,
-        ],
-    },
-    Section {
-        title: "Containers",
-        introduction: "A trial only suggests a cause in an [image](sim-test-images.md). The test \
-            names one if every rerun fails, and at least two further reruns without the suspected \
-            part pass. `--skip` and accepted findings use the cause that the failure has \
-            otherwise.",
-        causes: &[signal_not_forwarded::DEFINITION, state_outside_volume::DEFINITION],
-    },
-    Section {
-        title: "Databases",
-        introduction: "",
-        causes: &[
-            dual_write::DEFINITION,
-            marker_in_separate_transaction::DEFINITION,
-            split_transaction::DEFINITION,
-            outbox_removed_before_ack::DEFINITION,
-            outbox_resend::DEFINITION,
-            swallowed_error::DEFINITION,
-            lost_update::DEFINITION,
-            check_then_act::DEFINITION,
-            write_skew::DEFINITION,
-            incompatible_versions::DEFINITION,
-            partial_state::DEFINITION,
-            event_before_commit::DEFINITION,
-            late_commit_passed::DEFINITION,
-            partial_failure_ignored::DEFINITION,
-            partial_retry::DEFINITION,
-            unacknowledged_write::DEFINITION,
-            marker_expired::DEFINITION,
-            lock_expired::DEFINITION,
-            skipped_while_locked::DEFINITION,
-            asynchronous_commit::DEFINITION,
-            unlogged_table::DEFINITION,
-            overwritten_object::DEFINITION,
-            pending_entry::DEFINITION,
-            replication_gap::DEFINITION,
-        ],
-    },
-    Section {
-        title: "HTTP APIs",
-        introduction: "",
-        causes: &[
-            retry_without_idempotency_key::DEFINITION,
-            idempotency_key_changed::DEFINITION,
-            idempotency_key_reused::DEFINITION,
-            idempotency_body_changed::DEFINITION,
-        ],
-    },
-    Section { title: "No known pattern", introduction: "", causes: &[unknown::DEFINITION] },
-];
+macro_rules! causes {
+    ($($title:literal, $introduction:literal {
+        $($(#[$attribute:meta])* $name:ident in $module:ident,)*
+    })*) => {
+        /// The name of a variant is a released identifier, and recordings store it.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        #[derive(Deserialize, Serialize, IntoStaticStr, VariantArray)]
+        #[strum(serialize_all = "kebab-case")]
+        pub enum Cause {
+            $($($(#[$attribute])* $name,)*)*
+        }
+
+        impl Cause {
+            pub const fn definition(self) -> &'static Definition {
+                match self { $($(Cause::$name => &$module::DEFINITION,)*)* }
+            }
+        }
+
+        pub const SECTIONS: &[Section] = &[$(Section {
+            title: $title,
+            introduction: $introduction,
+            causes: &[$(Cause::$name),*],
+        }),*];
+    };
+}
+
+causes! {
+    "Work is marked as done too early", "" {
+        CommitBeforeAck in commit_before_ack,
+        CommitBeforeProcessing in commit_before_processing,
+        HighestOffset in highest_offset,
+        ResponseBeforeAck in response_before_ack,
+        DoneBeforeAck in done_before_ack,
+        PositionBeforeAck in position_before_ack,
+    }
+    "A failed send is not handled", "" {
+        IgnoredSendError in ignored_send_error,
+        RetriesExhausted in retries_exhausted,
+        IgnoredSendTimeout in ignored_send_timeout,
+        FailedSendDropped in failed_send_dropped,
+        RejectedAsInvalid in rejected_as_invalid,
+        Acks in acks,
+        SequenceReused in sequence_reused,
+        BatchNotRetried in batch_not_retried,
+        DroppedInFailover in dropped_in_failover,
+    }
+    "Inputs are skipped", "" {
+        Skipped in skipped,
+        StartAtEnd in start_at_end,
+        IgnoredRedelivery in ignored_redelivery,
+        FetchedAndDropped in fetched_and_dropped,
+        RegistryErrorSkipped in registry_error_skipped,
+        DroppedWithBadRecord in dropped_with_bad_record,
+        #[serde(alias = "NewPartitionUnread")]
+        NewPartition in new_partition,
+        #[serde(alias = "ResetAfterExpiry")]
+        OffsetsExpired in offsets_expired,
+    }
+    "Shutdowns and rebalances",
+    "Causes of this group need no crash. An ordinary deploy or a backlog is \
+     enough. If an instance commits after SIGTERM and has sent nothing for the input, the \
+     culprit may also be a client that discards records as it closes." {
+        DroppedInRebalance in dropped_in_rebalance,
+        NoFlushAtShutdown in no_flush_at_shutdown,
+        NoCommitAtShutdown in no_commit_at_shutdown,
+        NoCommitAtRevocation in no_commit_at_revocation,
+        SlowShutdown in slow_shutdown,
+        #[serde(alias = "PollIntervalExceeded")]
+        MaxPollInterval in max_poll_interval,
+    }
+    "Duplicates", "" {
+        Reprocessing in reprocessing,
+        NonIdempotentWrite in non_idempotent_write,
+        RetryWithoutIdempotence in retry_without_idempotence,
+        Resend in resend,
+        ResendAfterRestart in resend_after_restart,
+        Zombie in zombie,
+        CommitOffByOne in commit_off_by_one,
+        #[serde(alias = "CommitMovedBackward")]
+        OffsetRewound in offset_rewound,
+        CommitNotUsed in commit_not_used,
+        UnstableGroupId in unstable_group_id,
+        InputNotDeduplicated in input_not_deduplicated,
+    }
+    "Kafka transactions", "" {
+        CommitOutsideTransaction in commit_outside_transaction,
+        OutputOutsideTransaction in output_outside_transaction,
+        CommitAfterFailedSend in commit_after_failed_send,
+        AbortWithoutRewind in abort_without_rewind,
+        TransactionRepeated in transaction_repeated,
+        UnfencedCommit in unfenced_commit,
+        #[serde(alias = "AbortedInputProcessed")]
+        ReadUncommitted in read_uncommitted,
+    }
+    "Order and state", "" {
+        OutOfOrderProcessing in out_of_order_processing,
+        RetryReorders in retry_reorders,
+        StaleWrite in stale_write,
+        AssumedOrder in assumed_order,
+        FailedSendOvertaken in failed_send_overtaken,
+        #[serde(alias = "KeyInSeveralPartitions")]
+        Partitioner in partitioner,
+        TableNotLoaded in table_not_loaded,
+        StateLost in state_lost,
+        StateUpdatedTwice in state_updated_twice,
+    }
+    "The application stops making progress", "" {
+        Hang in hang,
+        IdleMember in idle_member,
+        CrashLoop in crash_loop,
+        EndlessRebalance in endless_rebalance,
+        OffsetFetchNotRetried in offset_fetch_not_retried,
+        StopAtGap in stop_at_gap,
+        UnreadableBatch in unreadable_batch,
+        #[serde(alias = "BlockedByBadRecord")]
+        PoisonRecord in poison_record,
+    }
+    "Containers",
+    "A trial only suggests a cause in an [image](sim-test-images.md). The test \
+     names one if every rerun fails, and at least two further reruns without the suspected \
+     part pass. `--skip` and accepted findings use the cause that the failure has \
+     otherwise." {
+        SignalNotForwarded in signal_not_forwarded,
+        StateOutsideVolume in state_outside_volume,
+    }
+    "Databases", "" {
+        DualWrite in dual_write,
+        MarkerInSeparateTransaction in marker_in_separate_transaction,
+        SplitTransaction in split_transaction,
+        OutboxRemovedBeforeAck in outbox_removed_before_ack,
+        OutboxResend in outbox_resend,
+        SwallowedError in swallowed_error,
+        LostUpdate in lost_update,
+        CheckThenAct in check_then_act,
+        WriteSkew in write_skew,
+        IncompatibleVersions in incompatible_versions,
+        PartialState in partial_state,
+        EventBeforeCommit in event_before_commit,
+        LateCommitPassed in late_commit_passed,
+        PartialFailureIgnored in partial_failure_ignored,
+        PartialRetry in partial_retry,
+        UnacknowledgedWrite in unacknowledged_write,
+        MarkerExpired in marker_expired,
+        LockExpired in lock_expired,
+        SkippedWhileLocked in skipped_while_locked,
+        AsynchronousCommit in asynchronous_commit,
+        UnloggedTable in unlogged_table,
+        OverwrittenObject in overwritten_object,
+        #[serde(alias = "PendingEntryNotClaimed")]
+        PendingEntry in pending_entry,
+        ReplicationGap in replication_gap,
+    }
+    "HTTP APIs", "" {
+        RetryWithoutIdempotencyKey in retry_without_idempotency_key,
+        IdempotencyKeyChanged in idempotency_key_changed,
+        IdempotencyKeyReused in idempotency_key_reused,
+        IdempotencyBodyChanged in idempotency_body_changed,
+    }
+    "No known pattern", "" {
+        Unknown in unknown,
+    }
+}

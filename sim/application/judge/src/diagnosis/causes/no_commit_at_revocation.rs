@@ -6,7 +6,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::EventKind;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::NoCommitAtRevocation,
     text: "an instance gives up a partition without committing all records that it processes",
     fix: "when partitions are revoked, finish and flush the current records, commit them \
         synchronously, and discard the other buffered records of those partitions",

@@ -5,7 +5,6 @@ use crate::diagnosis::redelivery::Handover;
 use crate::diagnosis::{Cause, Evidence, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::NoCommitAtShutdown,
     text: "after SIGTERM, an instance exits without committing records whose outputs it has \
         written",
     fix: "on SIGTERM, stop polling, finish and flush the current records, commit them \

@@ -11,7 +11,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::Batch;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::NoFlushAtShutdown,
     text: "after SIGTERM, an instance exits with unwritten outputs, and its replacement does not \
         write them",
     fix: "on SIGTERM, stop reading, flush, and check the result; save the position only up to the \

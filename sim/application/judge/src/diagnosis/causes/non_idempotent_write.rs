@@ -12,7 +12,6 @@ use crate::history::{Destination, Fetch, History};
 use crate::verdict::excess;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::NonIdempotentWrite,
     text: "records are processed again after a failure, and the write to the sink is not \
         idempotent",
     fix: "use a unique key or an upsert, or store the offset in the same database transaction",

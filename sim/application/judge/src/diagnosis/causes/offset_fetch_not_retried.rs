@@ -9,7 +9,6 @@ use crate::history::{EventKind, Hang};
 use crate::instance::Instance;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::OffsetFetchNotRetried,
     text: "the consumer's request for its committed offsets failed, and it neither repeated the \
         request nor began to read",
     fix: "if a poll reports that the committed offsets could not be fetched, exit or create a new \

@@ -8,7 +8,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::Commit;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::CommitMovedBackward,
     text: "a commit moved the group's offset backward, and finished records were processed again",
     fix: "never commit less than before: forget the offsets of revoked partitions, commit from one \
         thread, and do not retry an old commit after a newer one",
@@ -21,7 +20,7 @@ pub const DEFINITION: Definition = Definition {
 pub fn find(evidence: &Evidence<'_>, rewind: &Rewind<'_>) -> Option<Explanation> {
     let backward = rewind.backward?;
     (!follows_rewind(evidence, backward, rewind.commit.at))
-        .then(|| Explanation::new(Cause::CommitMovedBackward, &backward.by))
+        .then(|| Explanation::new(Cause::OffsetRewound, &backward.by))
 }
 
 /// Returns whether a commit is low only because its instance has read old records again.
@@ -37,12 +36,12 @@ fn follows_rewind(evidence: &Evidence<'_>, commit: &Commit, since: Instant) -> b
 
 #[cfg(test)]
 mod tests {
-    use crate::diagnosis::Cause::CommitMovedBackward;
+    use crate::diagnosis::Cause::OffsetRewound;
     use crate::diagnosis::causes::tests::{Example, duplicated};
     use crate::fault::Action::Kill;
     use crate::fixtures::copier;
 
-    pub const EXAMPLES: &[Example] = &[duplicated(CommitMovedBackward, copier, |app| {
+    pub const EXAMPLES: &[Example] = &[duplicated(OffsetRewound, copier, |app| {
         app.handle(0..4).commit(0).fault(Kill).take_over()
     })];
 }

@@ -10,7 +10,6 @@ use crate::fault::Action;
 use crate::history::{Commit, Fetch};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::ResetAfterExpiry,
     text: "the group's offsets expired, and the consumer did not resume where it had stopped",
     fix: "set offsets.retention.minutes above the longest downtime; use \
         auto.offset.reset=earliest, and make repeated records harmless",
@@ -24,24 +23,24 @@ pub fn of_start(start: &LateStart<'_>) -> Option<Explanation> {
     let Commit { by, of, .. } = start.commit;
     let text = format!("{by} began to read {of} at offset {}", start.offset);
     (start.has_expired && start.is_reset)
-        .then(|| Explanation::new(Cause::ResetAfterExpiry, by).with_fact(start.at, text))
+        .then(|| Explanation::new(Cause::OffsetsExpired, by).with_fact(start.at, text))
 }
 
 pub fn of_rewind(evidence: &Evidence<'_>, rewind: &Rewind<'_>) -> Option<Explanation> {
     let Fetch { by, at, .. } = rewind.fetch;
     evidence
         .has_fired(Action::ExpireOffsets, Instant::ZERO..*at)
-        .then(|| Explanation::new(Cause::ResetAfterExpiry, by))
+        .then(|| Explanation::new(Cause::OffsetsExpired, by))
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::diagnosis::Cause::ResetAfterExpiry;
+    use crate::diagnosis::Cause::OffsetsExpired;
     use crate::diagnosis::causes::tests::{Example, duplicated};
     use crate::fault::Action;
     use crate::fixtures::copier;
 
-    pub const EXAMPLES: &[Example] = &[duplicated(ResetAfterExpiry, copier, |app| {
+    pub const EXAMPLES: &[Example] = &[duplicated(OffsetsExpired, copier, |app| {
         app.handle(0..4).fault(Action::ExpireOffsets).take_over()
     })];
 }

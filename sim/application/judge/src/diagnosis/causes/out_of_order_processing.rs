@@ -5,7 +5,6 @@ use crate::diagnosis::order::Reordering;
 use crate::diagnosis::{Cause, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::OutOfOrderProcessing,
     text: "records with the same key are sent out of order",
     fix: "process the records of one key one after another, also when a send is repeated",
     seen: "The outputs for one key were sent in the wrong order.",

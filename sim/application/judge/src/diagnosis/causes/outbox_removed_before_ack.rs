@@ -5,7 +5,6 @@ use crate::call::Call;
 use crate::diagnosis::{Cause, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::OutboxRemovedBeforeAck,
     text: "an outbox row is deleted or marked as sent before its message is acknowledged",
     fix: "wait for the result of every send, and delete or mark only the rows that succeeded",
     seen: "An outbox row was deleted or updated, but its message was never acknowledged.",

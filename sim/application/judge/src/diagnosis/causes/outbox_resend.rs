@@ -8,7 +8,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::Batch;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::OutboxResend,
     text: "an outbox row is sent again, because it had not been deleted or marked as sent",
     fix: "an outbox delivers at least once; give each record an ID, and let the readers \
         deduplicate",

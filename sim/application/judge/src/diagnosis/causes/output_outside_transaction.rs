@@ -8,7 +8,6 @@ use crate::diagnosis::{Cause, Explanation};
 use crate::history::History;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::OutputOutsideTransaction,
     text: "the application uses transactions, but this output was sent outside them",
     fix: "send the output with the transactional producer; if a framework sends it, report this to \
         its authors, and let the readers deduplicate",

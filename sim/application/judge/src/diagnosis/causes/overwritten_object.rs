@@ -8,7 +8,6 @@ use crate::diagnosis::loss::MissingOutput;
 use crate::diagnosis::{Cause, Evidence, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::OverwrittenObject,
     text: "a later object has the same key, and replaces the one with the earlier inputs",
     fix: "give each object a key that no other content can get, such as one with a UUID, or with \
         the partition and the first and the last offset",

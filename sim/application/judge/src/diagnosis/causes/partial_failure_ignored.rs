@@ -7,7 +7,6 @@ use crate::diagnosis::{Cause, Explanation};
 use crate::history::History;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::PartialFailureIgnored,
     text: "a response reported a failed item, and the application went on without repeating that \
         item",
     fix: "check the result of every item in the response; repeat the items that were not written, \

@@ -6,7 +6,6 @@ use crate::diagnosis::dependency::LostCalls;
 use crate::diagnosis::{Cause, Evidence, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::PartialRetry,
     text: "an error rolled back a whole transaction, and only a part of it was repeated",
     fix: "after such an error, repeat the transaction from its beginning",
     seen: "An error rolled back a whole transaction, but the application continued from the failed \

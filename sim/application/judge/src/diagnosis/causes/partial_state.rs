@@ -7,7 +7,6 @@ use crate::diagnosis::{Cause, Explanation};
 use crate::history::History;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::PartialState,
     text: "the writes of one input are committed separately, so a reader can see only some of \
         them",
     fix: "make these writes in one transaction; if readers may see the state between them, use \

@@ -5,7 +5,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::verdict::Problem;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::KeyInSeveralPartitions,
     text: "records with the same key go to several partitions, so they have no order",
     fix: "choose the partition from the bytes of the key alone, with the same partitioner in every \
         producer",
@@ -18,15 +17,14 @@ pub const DEFINITION: Definition = Definition {
 pub fn find(evidence: &Evidence<'_>, problem: &Problem) -> Option<Explanation> {
     evidence.split_key(problem)?;
     let batch = evidence.written_batch(problem.input, problem.destination.topic()?)?;
-    Some(Explanation::new(Cause::KeyInSeveralPartitions, &batch.by))
+    Some(Explanation::new(Cause::Partitioner, &batch.by))
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::diagnosis::Cause::KeyInSeveralPartitions;
+    use crate::diagnosis::Cause::Partitioner;
     use crate::diagnosis::causes::tests::{Example, reordered};
     use crate::fixtures::{Builder, copier};
 
-    pub const EXAMPLES: &[Example] =
-        &[reordered(KeyInSeveralPartitions, copier, Builder::split_key)];
+    pub const EXAMPLES: &[Example] = &[reordered(Partitioner, copier, Builder::split_key)];
 }

@@ -8,7 +8,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::History;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::PendingEntryNotClaimed,
     text: "an entry of a stream stays pending for a reader that has stopped, and no other reader \
         claims it",
     fix: "claim idle entries regularly with XAUTOCLAIM; or keep the consumer's name across \
@@ -22,7 +21,7 @@ pub const DEFINITION: Definition = Definition {
 
 pub fn find(evidence: &Evidence<'_>, calls: &LostCalls<'_>) -> Option<Explanation> {
     unclaimed_read(evidence, calls.input, calls.step)
-        .map(|read| Explanation::at_call(Cause::PendingEntryNotClaimed, read))
+        .map(|read| Explanation::at_call(Cause::PendingEntry, read))
 }
 
 /// Returns the read with which an instance took an entry of a Redis stream, if it then stopped
@@ -61,16 +60,15 @@ mod tests {
     use std::ops::Range;
 
     use crate::baseline::Baseline;
-    use crate::diagnosis::Cause::PendingEntryNotClaimed;
+    use crate::diagnosis::Cause::PendingEntry;
     use crate::diagnosis::causes::tests::{Example, lost};
     use crate::fault::Action::Kill;
     use crate::fixtures::Sent::Written;
     use crate::fixtures::{Builder, baseline_of};
     use crate::tests::calls::polled;
 
-    pub const EXAMPLES: &[Example] = &[lost(PendingEntryNotClaimed, stream_reader, |app| {
-        take_entries(app, 0..4).fault(Kill).restart()
-    })];
+    pub const EXAMPLES: &[Example] =
+        &[lost(PendingEntry, stream_reader, |app| take_entries(app, 0..4).fault(Kill).restart())];
 
     fn take_entries(app: &mut Builder, inputs: Range<usize>) -> &mut Builder {
         app.fetch(inputs.clone()).ok("UPDATE redis:jobs", inputs.clone()).commit(inputs.end);

@@ -7,7 +7,6 @@ use crate::fault::Class;
 use crate::history::CommitIndex;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::BlockedByBadRecord,
     text: "the application does not get past a bad record, so the records after it wait",
     fix: "catch the error for each record, also in the deserializer; write that record to a \
         dead-letter topic or skip it, and commit past it",
@@ -37,23 +36,23 @@ pub fn find(
     })?;
     evidence
         .has_only_bad_records(&[Class::Deploys])
-        .then(|| Explanation::new(Cause::BlockedByBadRecord, instance).with_bad_record(bad))
+        .then(|| Explanation::new(Cause::PoisonRecord, instance).with_bad_record(bad))
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::diagnosis::Cause::BlockedByBadRecord;
+    use crate::diagnosis::Cause::PoisonRecord;
     use crate::diagnosis::causes::tests::{Example, stuck};
     use crate::fault::Action::{BrokerRestart, MalformedRecord};
     use crate::fixtures::copier;
     use crate::history::ExtraKind;
 
     pub const EXAMPLES: &[Example] = &[
-        stuck(BlockedByBadRecord, copier, |app| {
+        stuck(PoisonRecord, copier, |app| {
             app.fault(MalformedRecord).extra(ExtraKind::Bad).handle(0..2).hang()
         }),
         // The fault of an earlier round does not hide the cause.
-        stuck(BlockedByBadRecord, copier, |app| {
+        stuck(PoisonRecord, copier, |app| {
             app.fault(BrokerRestart).next_round();
             app.fault(MalformedRecord).extra(ExtraKind::Bad).handle(0..2).fetch(2..4).hang()
         }),

@@ -8,7 +8,6 @@ use crate::diagnosis::{Cause, Explanation};
 use crate::history::History;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::PositionBeforeAck,
     text: "the position that the application stores moves past a record before its output is \
         written",
     fix: "store the position only after flushing the output and checking the results, or together \

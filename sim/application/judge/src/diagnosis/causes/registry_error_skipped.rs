@@ -7,7 +7,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::fault::Target;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::RegistryErrorSkipped,
     text: "records are skipped when the schema registry is unavailable",
     fix: "tell an unavailable registry from an invalid record; for the first, retry or stop \
         without committing",

@@ -6,7 +6,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::verdict::wrongly_rejected_by;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::RejectedAsInvalid,
     text: "a temporary failure is reported as an invalid request, which no sender repeats",
     fix: "respond with 503 or 500 when a send or a call fails",
     seen: "A valid HTTP request got status 400, 404 or 422 after a send or a call had failed.",

@@ -7,7 +7,6 @@ use crate::diagnosis::replication::RelayLoss;
 use crate::diagnosis::{Cause, Evidence, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::ReplicationGap,
     text: "after an interruption, the stream of changes resumes past changes that it never \
         delivered",
     fix: "resume from a position that outlasts the connection, such as that of a permanent \

@@ -11,7 +11,6 @@ use crate::instance::Instance;
 use crate::verdict::both_alternatives;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::Reprocessing,
     text: "records are processed again after a failure, as at-least-once delivery allows",
     fix: "write the output and the offsets in one transaction, or let the readers deduplicate",
     seen: "An input was fetched twice, and reached a topic twice.",

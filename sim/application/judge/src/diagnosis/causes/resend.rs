@@ -8,7 +8,6 @@ use crate::diagnosis::{Cause, Explanation};
 use crate::history::History;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::Resend,
     text: "a record is sent again as a new one, although the first attempt was written",
     fix: "leave retries to the idempotent producer, or use a transaction",
     seen: "After a failed or slow send, the output was sent again as a new record.",

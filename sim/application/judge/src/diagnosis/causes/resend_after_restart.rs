@@ -5,7 +5,6 @@ use crate::diagnosis::duplicate::Copies;
 use crate::diagnosis::{Cause, Evidence, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::ResendAfterRestart,
     text: "a new instance sends a record again, because the old one had not marked it as sent",
     fix: "give each record an ID, and let the readers deduplicate",
     seen: "In an application without commits, a new instance repeated a send that had succeeded.",

@@ -7,7 +7,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::Batch;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::ResponseBeforeAck,
     text: "a request gets a success response before its record is acknowledged",
     fix: "respond only after the record is acknowledged or committed",
     seen: "An HTTP service responded before its record was acknowledged, and never sent it \

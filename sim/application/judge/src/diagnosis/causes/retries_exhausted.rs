@@ -15,7 +15,6 @@ use crate::history::{Commit, EventKind};
 use crate::instance::Instance;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::RetriesExhausted,
     text: "a write failed several times; the record was skipped, and its offset committed",
     fix: "after the last attempt, stop without committing, or write the record to a dead-letter \
         topic",

@@ -7,7 +7,6 @@ use crate::overwrites::StaleWrite;
 use crate::verdict::diversions;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::RetryReorders,
     text: "a failed input is retried later, and newer inputs with its key overtake it",
     fix: "retry in place, or send the later inputs of that key through the retry topic too; for a \
         row, write only if the version is newer",

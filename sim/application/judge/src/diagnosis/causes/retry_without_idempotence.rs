@@ -7,7 +7,6 @@ use crate::diagnosis::order::Reordering;
 use crate::diagnosis::{Cause, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::RetryWithoutIdempotence,
     text: "the producer retries without idempotence",
     fix: "turn on the idempotent producer (enable.idempotence=true), and leave retries to the \
         client",

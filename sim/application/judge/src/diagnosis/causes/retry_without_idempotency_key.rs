@@ -5,7 +5,6 @@ use crate::diagnosis::dependency::RepeatedRequests;
 use crate::diagnosis::{Cause, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::RetryWithoutIdempotencyKey,
     text: "a call that had taken effect is repeated without an idempotency key",
     fix: "send an Idempotency-Key header that is derived from the input; if the API has another \
         name for it, pass --idempotency-header; if a repeated call is harmless, set effect = \

@@ -8,7 +8,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::Batch;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::SequenceReused,
     text: "the client used one sequence number for different records, and the broker discarded the \
         later ones as duplicates",
     fix: "wait for each send before the next one to the same partition, or use another client",

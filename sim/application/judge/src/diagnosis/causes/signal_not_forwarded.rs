@@ -1,12 +1,10 @@
 //! The cause `signal-not-forwarded`.
 
 use super::{Definition, Hooks};
-use crate::diagnosis::Cause;
 use crate::history::{Event, EventKind};
 use crate::trial::StoppedContainer;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::SignalNotForwarded,
     text: "PID 1 does not pass the stop signal on, so the application is killed without its \
         shutdown",
     fix: "make the application PID 1: write CMD and ENTRYPOINT as JSON arrays, and start it with \

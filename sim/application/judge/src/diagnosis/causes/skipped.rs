@@ -9,7 +9,6 @@ use crate::history::{Commit, Record};
 use crate::tokens::token;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::Skipped,
     text: "the group moved past records that it never fetched",
     fix: "commit only the offset after the last processed record",
     seen: "An instance committed past a record that it had not fetched. Or it had no committed \

@@ -7,7 +7,6 @@ use crate::diagnosis::expiry::deadline;
 use crate::diagnosis::{Cause, Evidence, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::SkippedWhileLocked,
     text: "an input is skipped because it is locked, and the holder of the lock never finishes \
         it",
     fix: "if the lock is taken, wait and try again without committing; a lock does not show that \

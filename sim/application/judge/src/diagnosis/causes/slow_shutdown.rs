@@ -6,7 +6,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::EventKind;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::SlowShutdown,
     text: "an instance neither committed its work nor exited in the grace period after SIGTERM, \
         and was killed",
     fix: "make sure that SIGTERM reaches the application; stop after the current record even if \

@@ -8,7 +8,6 @@ use crate::diagnosis::{Cause, Explanation};
 use crate::history::History;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::SplitTransaction,
     text: "the rows of one request are written in several transactions",
     fix: "write them in one transaction",
     seen: "A failed request left rows in only some of its tables.",

@@ -5,7 +5,6 @@ use crate::diagnosis::{Cause, Explanation};
 use crate::overwrites::StaleWrite;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::StaleWrite,
     text: "an older input overwrites what a newer one has written",
     fix: "store the version or the offset of the input in the row, and write only if the new one \
         is higher",

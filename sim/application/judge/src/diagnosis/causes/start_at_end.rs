@@ -5,7 +5,6 @@ use crate::diagnosis::producer::NextReader;
 use crate::diagnosis::{Cause, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::StartAtEnd,
     text: "the consumer has no committed offsets, and a new instance starts at the end of the \
         topic",
     fix: "use a consumer group with a fixed name, and commit each offset after its output is \

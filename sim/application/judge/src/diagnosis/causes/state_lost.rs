@@ -7,7 +7,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::Logged;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::StateLost,
     text: "the state with which an instance takes over lacks inputs that were already committed",
     fix: "keep the state in a changelog topic or a shared store, write it before or with the \
         offsets, and restore it on assignment",

@@ -1,12 +1,10 @@
 //! The cause `state-outside-volume`.
 
 use super::{Definition, Hooks};
-use crate::diagnosis::Cause;
 use crate::history::Event;
 use crate::trial::StoppedContainer;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::StateOutsideVolume,
     text: "the application keeps state in files that a restart of its container discards",
     fix: "keep those files in a volume that outlasts the container, or in a database; if \
         production mounts such a volume, pass --volume NAME:PATH",

@@ -7,7 +7,6 @@ use crate::diagnosis::{Cause, Explanation};
 use crate::history::History;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::StateUpdatedTwice,
     text: "records are processed again after a failure, and the state counts them twice",
     fix: "write the state and the offsets in one transaction, or store the last offset with the \
         state and skip the records up to it",

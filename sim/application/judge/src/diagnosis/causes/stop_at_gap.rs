@@ -8,7 +8,6 @@ use crate::history::{ExtraKind, Hang, Record};
 use crate::instance::Instance;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::StopAtGap,
     text: "the consumer does not get past a gap in the offsets, which transactions and compaction \
         leave",
     fix: "do not expect consecutive offsets; after each batch, continue past its last offset, even \

@@ -11,7 +11,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::{Commit, EventKind, History, Name};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::SwallowedError,
     text: "a call to a database or an API failed, and the application went on without repeating \
         it",
     fix: "after a failed call, retry without a limit, or stop without committing the offset or \

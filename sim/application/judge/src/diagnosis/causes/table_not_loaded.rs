@@ -7,7 +7,6 @@ use crate::diagnosis::state::deliveries;
 use crate::diagnosis::{Cause, Evidence, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::TableNotLoaded,
     text: "an instance processes inputs before it has read a table from its beginning",
     fix: "after every start and assignment, read that topic from its beginning to its end before \
         any input, and do not resume it at committed offsets",

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::SECTIONS;
+use strum::VariantArray as _;
+
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::diagnosis::{Cause, Diagnosis, diagnose};
@@ -64,26 +65,34 @@ pub fn in_container(cause: Cause, observe: fn(&mut StoppedContainer)) -> Diagnos
 
 #[test]
 fn each_cause_is_reached_by_one_of_its_examples() {
-    let mut unreached = BTreeSet::from_iter(Cause::ALL);
-    unreached.retain(|cause| !Cause::OF_CLUSTERS.contains(cause));
+    let mut unreached = BTreeSet::from_iter(Cause::VARIANTS);
     let mut wrong = Vec::new();
-    for definition in SECTIONS.iter().flat_map(|section| section.causes) {
-        for (index, example) in definition.examples.iter().enumerate() {
+    for &cause in Cause::VARIANTS {
+        for (index, example) in cause.definition().examples.iter().enumerate() {
             let [expected, found] = match example {
                 Example::Trial(violation, row) => [row.cause, diagnosis(row, *violation).cause],
                 Example::Other(cause, diagnose) => [*cause, diagnose().cause],
             };
             if found != expected {
-                wrong.push(format!(
-                    "example {index} of {} got {}",
-                    definition.cause.id(),
-                    found.id()
-                ));
-            } else if found == definition.cause {
+                wrong.push(format!("example {index} of {} got {}", cause.id(), found.id()));
+            } else if found == cause {
                 unreached.remove(&found);
             }
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
-    assert!(unreached.is_empty(), "add a definition with an example for {unreached:?}");
+    assert!(unreached.is_empty(), "add an example for {unreached:?}");
+}
+
+#[test]
+fn the_names_in_older_recordings_are_read() {
+    let stored = r#"["CommitMovedBackward", "PollIntervalExceeded", "KeyInSeveralPartitions",
+        "NewPartitionUnread", "ResetAfterExpiry", "AbortedInputProcessed", "BlockedByBadRecord",
+        "PendingEntryNotClaimed"]"#;
+    let causes: Vec<Cause> = serde_json::from_str(stored).unwrap();
+    assert_eq!(
+        Vec::from_iter(causes.into_iter().map(Cause::id)).join(" "),
+        "offset-rewound max-poll-interval partitioner new-partition offsets-expired \
+         read-uncommitted poison-record pending-entry"
+    );
 }

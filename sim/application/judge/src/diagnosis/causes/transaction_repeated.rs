@@ -6,7 +6,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::History;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::TransactionRepeated,
     text: "the inputs of a committed transaction were processed again",
     fix: "put the offsets of all its inputs into the transaction, and do not treat a failed commit \
         as an abort",

@@ -7,7 +7,6 @@ use crate::diagnosis::dependency::LostCalls;
 use crate::diagnosis::{Cause, Evidence, Explanation};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::UnacknowledgedWrite,
     text: "a write asks for no acknowledgment, so the application cannot see it fail",
     fix: "request an acknowledgment for every write, and wait for it before committing",
     seen: "The missing write asked for no response, as with MongoDB's `w=0`.",

@@ -8,7 +8,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::{Batch, EventKind};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::UnfencedCommit,
     text: "transactional offsets are sent without the group's generation, so an instance can still \
         commit after it has lost its partitions",
     fix: "pass the consumer's group metadata with the offsets (KIP-447); if the client cannot, use \

@@ -17,7 +17,6 @@ use crate::instance::Instance;
 use crate::verdict::{Delivery, Problem, one_of_for, unfinished};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::Unknown,
     text: "unknown; the traffic matches no known pattern",
     fix: "compare the steps below with the application's log",
     seen: "The recorded requests show none of the other causes. The numbered lines of the report \

@@ -10,7 +10,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::Name;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::UnloggedTable,
     text: "a table is unlogged, so the database empties it after a crash",
     fix: "make it a logged table",
     seen: "A database crash emptied an unlogged table with outputs, markers or an outbox.",

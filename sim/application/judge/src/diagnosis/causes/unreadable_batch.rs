@@ -7,7 +7,6 @@ use crate::fault::Class;
 use crate::history::Event;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::UnreadableBatch,
     text: "the consumer fetches the same valid batch again and again, and processes none of its \
         records",
     fix: "find the error in the application's log; if the client library cannot parse the batch, \

@@ -17,7 +17,6 @@ use crate::instance::Instance;
 use crate::verdict::{Problem, excess};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::UnstableGroupId,
     text: "the instances do not share a consumer group: its ID differs between instances or \
         starts, or each instance assigns itself all partitions",
     fix: "give all instances the same fixed group.id (in Spring Cloud Stream, the `group` of the \

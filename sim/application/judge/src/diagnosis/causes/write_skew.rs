@@ -9,7 +9,6 @@ use crate::diagnosis::{Cause, Explanation};
 use crate::history::History;
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::WriteSkew,
     text: "two handlers check the same data and then change different parts of it, so neither \
         notices the other (write skew)",
     fix: "use serializable transactions and retry them, or let both handlers lock the same row \

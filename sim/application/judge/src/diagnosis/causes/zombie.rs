@@ -12,7 +12,6 @@ use crate::diagnosis::{Cause, Evidence, Explanation};
 use crate::history::{Batch, Fetch};
 
 pub const DEFINITION: Definition = Definition {
-    cause: Cause::Zombie,
     text: "an instance keeps writing after it has lost its partitions",
     fix: "check and write in one atomic step of the sink, such as with a unique key; for Kafka \
         output, use a transaction",

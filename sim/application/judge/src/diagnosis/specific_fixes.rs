@@ -1,97 +1,9 @@
-//! The culprits and fixes that depend on the application's framework or client.
+//! The fixes that depend on the application's framework or client.
 
-use self::Software::*;
 use super::Cause;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Software {
-    Streams,
-    Connect,
-    Spring,
-    Reactor,
-    Watermill,
-    Faust,
-    Quix,
-    Bytewax,
-    Librdkafka,
-    KafkaGo,
-    Sarama,
-    FranzGo,
-    KafkaJs,
-    Aiokafka,
-    Other,
-}
-
-impl Software {
-    /// Returns the client below a framework, or the software itself.
-    pub fn client(self) -> Software {
-        if matches!(self, Quix | Bytewax) {
-            Librdkafka
-        } else if self == Watermill {
-            Sarama
-        } else if self == Faust {
-            Aiokafka
-        } else {
-            self
-        }
-    }
-}
-
-/// What has to change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Culprit {
-    /// Its own code, or the framework that calls the client.
-    Application,
-    Settings,
-    ClientLibrary,
-    /// The traffic cannot show whether the client reported a failure.
-    ApplicationOrClient,
-}
-
-impl Culprit {
-    pub const fn key(self) -> &'static str {
-        match self {
-            Culprit::Application => "application",
-            Culprit::Settings => "settings",
-            Culprit::ClientLibrary => "client-library",
-            Culprit::ApplicationOrClient => "application-or-client-library",
-        }
-    }
-}
+use super::Software::{self, *};
 
 impl Cause {
-    pub const fn culprit(self, software: Software) -> Option<Culprit> {
-        use Cause::*;
-        Some(match (self, software) {
-            (Unknown | EndlessRebalance, _) => return None,
-            (SequenceReused | BatchNotRetried, _)
-            | (UnfencedCommit, KafkaJs | Aiokafka | Faust) => Culprit::ClientLibrary,
-            (
-                CommitAfterFailedSend
-                | UnfencedCommit
-                | Skipped
-                | DroppedInFailover
-                | Hang
-                | OffsetFetchNotRetried
-                | FetchedAndDropped
-                | DroppedInRebalance
-                | CommitMovedBackward
-                | CommitNotUsed
-                | StopAtGap
-                | UnreadableBatch
-                | KeyInSeveralPartitions
-                | NewPartitionUnread
-                | DroppedWithBadRecord,
-                _,
-            ) => Culprit::ApplicationOrClient,
-            (Acks | RetryWithoutIdempotence | ResetAfterExpiry | AbortedInputProcessed, _)
-            | (UnstableGroupId, _)
-            | (Reprocessing | Zombie | StateUpdatedTwice, Streams | Quix)
-            | (RetriesExhausted, Spring) => Culprit::Settings,
-            _ => Culprit::Application,
-        })
-    }
-
     /// Returns the fix, in the terms of some software if they differ from Kafka's.
     pub fn fix(self, software: Software) -> &'static str {
         let software = if software == Watermill { software.client() } else { software };
@@ -163,7 +75,7 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
         ),
         row(Spring, &[Acks], "set spring.kafka.producer.acks=all"),
         row(
-            Spring, &[AbortedInputProcessed],
+            Spring, &[ReadUncommitted],
             "set spring.kafka.consumer.isolation-level=read_committed",
         ),
         row(
