@@ -21,8 +21,22 @@ use crate::verdict::{Problem, missing};
 /// A commit that is this much later than usual may have waited for a timeout.
 const MIN_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// The step of a pipeline at which an input was lost.
-#[derive(Clone)]
+/// The first thing that went wrong for a lost input, among its fetch, its send and its write.
+#[derive(Clone, Copy)]
+pub(super) enum WrongStep {
+    /// The process commits no offsets, so the traffic does not show when it was done.
+    Position,
+    /// The instance that committed the input never fetched it.
+    Fetch,
+    /// It fetched the input, and did not send the output.
+    Send,
+    /// It sent the output in a transaction that was not committed.
+    Transaction,
+    /// It sent the output, which is not in the log.
+    Write,
+}
+
+/// The trace of a lost input at one step of a pipeline, from its fetches to its commit.
 pub(super) struct Loss<'a> {
     pub input: usize,
     /// The commit that passed the input at that step.
@@ -172,24 +186,30 @@ impl<'a> Evidence<'a> {
     }
 
     fn add_committed(&self, symptoms: &mut Symptoms<'a>, mut loss: Loss<'a>, output: &Destination) {
-        symptoms.committed = Some(loss.clone());
-        let Some(fetched) = loss.fetched() else {
-            symptoms.late_start = self.late_start(&loss);
-            return;
-        };
-        if *output == Destination::Sink && loss.attempts.is_empty() {
-            loss.attempts.extend(self.opaque_failure(&loss, fetched));
-        }
-        symptoms.send = loss.last_send();
-        if let Some(send) = symptoms.send {
-            let is_committed = self.history.end_of(send).is_some_and(|end| end.is_commit);
-            symptoms.aborted =
-                (send.transactional_id.is_some() && !is_committed).then(|| loss.clone());
-            symptoms.passed_error = self.passed_error(&loss, send);
+        if let Some(fetched) = loss.fetched() {
+            if *output == Destination::Sink && loss.attempts.is_empty() {
+                loss.attempts.extend(self.opaque_failure(&loss, fetched));
+            }
+            symptoms.send = loss.last_send();
+            symptoms.passed_error = symptoms.send.and_then(|send| self.passed_error(&loss, send));
         } else {
-            symptoms.unsent = Some(loss.clone());
+            symptoms.late_start = self.late_start(&loss);
         }
-        symptoms.fetched = Some(loss);
+        symptoms.wrong_step = Some(self.first_wrong_step(&loss));
+        symptoms.loss = Some(loss);
+    }
+
+    fn first_wrong_step(&self, loss: &Loss<'a>) -> WrongStep {
+        if loss.fetched().is_none() {
+            return WrongStep::Fetch;
+        }
+        let Some(send) = loss.last_send() else { return WrongStep::Send };
+        let is_committed = self.history.end_of(send).is_some_and(|end| end.is_commit);
+        if send.transactional_id.is_some() && !is_committed {
+            WrongStep::Transaction
+        } else {
+            WrongStep::Write
+        }
     }
 
     /// Returns whether the commit came much later after some time than without faults.

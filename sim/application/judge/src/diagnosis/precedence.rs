@@ -1,8 +1,11 @@
 //! The order in which the causes are tried.
+//!
+//! The first condition that holds decides. So each may assume that no earlier one holds.
 
 use super::Cause::{self, *};
 use super::Explanation;
 use super::causes::*;
+use super::loss::WrongStep;
 use super::symptoms::Symptoms;
 
 /// Each function returns `None` if one of the symptoms that it needs is absent.
@@ -19,8 +22,8 @@ macro_rules! conditions {
     };
 }
 
-/// The first condition that holds decides. So each may assume that no earlier one holds.
-const PRECEDENCE: &[Condition] = conditions! {
+/// These come first for every violation, because the trace of one input would mislead.
+const BEFORE_TRACE: &[Condition] = conditions! {
     // Instances that all get each input also race and repeat work, but no fix for that helps.
     Find unstable_group_id::of_duplicate(evidence, duplicate);
     Find unstable_group_id::of_invariant(history, bad_rows);
@@ -61,7 +64,7 @@ const PRECEDENCE: &[Condition] = conditions! {
     Stop unknown::has_vanished(history, missing);
 
     // A loss at a bad record, a relay or a call. The offsets alone would show an early commit.
-    Find dropped_with_bad_record::find(evidence, committed);
+    Find dropped_with_bad_record::find(evidence, loss);
     Find position_before_ack::of_slot(history, relay);
     Find replication_gap::find(evidence, relay);
     Find unknown::of_relay(relay);
@@ -86,76 +89,105 @@ const PRECEDENCE: &[Condition] = conditions! {
     Find swallowed_error::of_failed_call(evidence, failed_call);
     Find commit_before_processing::of_failed_call(failed_call);
     Stop unknown::is_committed_row(history, missing);
+};
 
-    // A loss in a process that commits no offsets.
+/// These follow [`BEFORE_TRACE`] for a loss. The lists of a step do not apply to any other.
+const fn conditions_at(step: WrongStep) -> &'static [&'static [Condition]] {
+    match step {
+        WrongStep::Position => &[WITHOUT_COMMIT],
+        WrongStep::Fetch => &[NOT_FETCHED],
+        WrongStep::Send => &[GAVE_UP, NOT_SENT, EARLY_COMMIT],
+        WrongStep::Transaction => &[GAVE_UP, DROPPED_BY_CLIENT, NOT_COMMITTED],
+        WrongStep::Write => &[GAVE_UP, DROPPED_BY_CLIENT, NOT_WRITTEN, EARLY_COMMIT],
+    }
+}
+
+const WITHOUT_COMMIT: &[Condition] = conditions! {
     Find start_at_end::find(next_reader);
     Find unknown::of_possible_reset(history, next_reader);
     Find no_flush_at_shutdown::of_unsent(evidence, uncommitted);
     Find registry_error_skipped::without_commit(evidence, uncommitted);
-    Find acks::find(evidence, attempt);
-    Find sequence_reused::of_acknowledged(evidence, attempt);
-    Stop unknown::is_acknowledged(attempt);
-    Find batch_not_retried::find(evidence, attempt);
-    Find response_before_ack::before_reply(uncommitted, attempt);
-    Find failed_send_dropped::find(attempt);
+    Find acks::find(evidence, send);
+    Find sequence_reused::of_acknowledged(evidence, send);
+    Stop unknown::is_acknowledged(send);
+    Find batch_not_retried::find(evidence, send);
+    Find response_before_ack::before_reply(uncommitted, send);
+    Find failed_send_dropped::find(send);
     Stop unknown::had_time_to_send(evidence, uncommitted);
     Find position_before_ack::of_interruption(uncommitted);
     Find response_before_ack::of_interruption(uncommitted);
     Find done_before_ack::of_interruption(uncommitted);
+};
 
-    // The committer never fetched the input. With a new group at each start, reading from the
-    // beginning would repeat the whole topic.
+const NOT_FETCHED: &[Condition] = conditions! {
+    // With a new group at each start, reading from the beginning would repeat the whole topic.
     Find unstable_group_id::of_start(history, late_start);
     Find offsets_expired::of_start(late_start);
     Find skipped::of_reset(evidence, late_start);
     Find position_before_ack::of_start(history, late_start);
-    Find skipped::of_jump(evidence, committed);
+    Find skipped::of_jump(evidence, loss);
+};
 
-    // It fetched the input, and lacked something or gave up.
-    Find registry_error_skipped::of_commit(evidence, fetched);
-    Find table_not_loaded::of_loss(evidence, fetched);
-    Find state_lost::of_window(evidence, fetched);
-    Find retries_exhausted::of_call_timeout(evidence, fetched);
-    Find swallowed_error::of_call_timeout(evidence, fetched);
-    Find retries_exhausted::of_failed_connections(evidence, fetched);
-    Find swallowed_error::of_failed_connection(evidence, fetched);
-    Stop unknown::may_have_given_up(evidence, fetched);
-    Stop unknown::may_have_expired_in_queue(evidence, fetched);
-    Find ignored_redelivery::find(evidence, fetched);
+/// The committer lacked something for the input, or gave up on it.
+const GAVE_UP: &[Condition] = conditions! {
+    Find registry_error_skipped::of_commit(evidence, loss);
+    Find table_not_loaded::of_loss(evidence, loss);
+    Find state_lost::of_window(evidence, loss);
+    Find retries_exhausted::of_call_timeout(evidence, loss);
+    Find swallowed_error::of_call_timeout(evidence, loss);
+    Find retries_exhausted::of_failed_connections(evidence, loss);
+    Find swallowed_error::of_failed_connection(evidence, loss);
+    Stop unknown::may_have_given_up(evidence, loss);
+    Stop unknown::may_have_expired_in_queue(evidence, loss);
+    Find ignored_redelivery::find(evidence, loss);
+};
 
-    // It sent the output. Defects and settings of the client come first, because they lose a
-    // record however the application handles errors.
+const NOT_SENT: &[Condition] = conditions! {
+    Find commit_before_processing::of_marker_offset(evidence, loss);
+    Find dropped_in_rebalance::find(evidence, loss);
+    Find fetched_and_dropped::find(evidence, loss);
+    Find abort_without_rewind::after_fencing(evidence, loss);
+    Stop unknown::may_be_unrelated_to_stop(evidence, loss);
+    Find commit_outside_transaction::of_unsent(evidence, loss);
+    Stop unknown::needs_transaction(evidence, loss);
+};
+
+/// Defects of the client come first, because they lose a record however the application handles
+/// errors.
+const DROPPED_BY_CLIENT: &[Condition] = conditions! {
     Find sequence_reused::of_discarded(evidence, send);
     Find batch_not_retried::find(evidence, send);
     Find commit_after_failed_send::find(history, send);
-    Find retries_exhausted::of_transaction(aborted);
-    Find commit_outside_transaction::of_abort(aborted);
-    Find abort_without_rewind::of_abort(aborted);
+};
+
+const NOT_COMMITTED: &[Condition] = conditions! {
+    Find retries_exhausted::of_transaction(loss);
+    Find commit_outside_transaction::of_abort(loss);
+    Find abort_without_rewind::of_abort(loss);
+};
+
+const NOT_WRITTEN: &[Condition] = conditions! {
     Stop unknown::is_in_transaction(send);
     Find acks::find(evidence, send);
-    Find retries_exhausted::of_send_timeout(evidence, fetched);
-    Find ignored_send_timeout::find(evidence, fetched);
-    Find dropped_in_failover::find(evidence, fetched);
-    Find commit_before_ack::before_retry(evidence, fetched, passed_error);
-    Find retries_exhausted::of_send(fetched, passed_error);
-    Find ignored_send_error::find(fetched, passed_error);
-    Stop unknown::may_be_correct_commit(evidence, fetched, send);
+    Find retries_exhausted::of_send_timeout(evidence, loss);
+    Find ignored_send_timeout::find(evidence, loss);
+    Find dropped_in_failover::find(evidence, loss);
+    Find commit_before_ack::before_retry(evidence, loss, passed_error);
+    Find retries_exhausted::of_send(loss, passed_error);
+    Find ignored_send_error::find(loss, passed_error);
+    Stop unknown::may_be_correct_commit(evidence, loss, send);
+};
 
-    // It sent nothing.
-    Find commit_before_processing::of_marker_offset(evidence, unsent);
-    Find dropped_in_rebalance::find(evidence, unsent);
-    Find fetched_and_dropped::find(evidence, unsent);
-    Find abort_without_rewind::after_fencing(evidence, unsent);
-    Stop unknown::may_be_unrelated_to_stop(evidence, unsent);
-    Find commit_outside_transaction::of_unsent(evidence, unsent);
-    Stop unknown::needs_transaction(evidence, unsent);
+/// What remains is a commit that came too early.
+const EARLY_COMMIT: &[Condition] = conditions! {
+    Find highest_offset::of_commit(evidence, loss);
+    Find unknown::of_possible_drop(evidence, loss);
+    Find commit_before_processing::of_commit(evidence, loss);
+    Find commit_before_ack::of_commit(loss);
+};
 
-    // In both cases, what remains is a commit that came too early.
-    Find highest_offset::of_commit(evidence, fetched);
-    Find unknown::of_possible_drop(evidence, fetched);
-    Find commit_before_processing::of_commit(evidence, fetched);
-    Find commit_before_ack::of_commit(fetched);
-
+/// These follow [`BEFORE_TRACE`] for every other violation.
+const NOT_LOST: &[Condition] = conditions! {
     // An output that should not exist at all.
     Find reprocessing::of_alternatives(evidence, alternatives);
     Find read_uncommitted::of_own_record(dirty_read);
@@ -231,7 +263,7 @@ struct SpecialCases {
     conditions: &'static [Condition],
 }
 
-/// The first that holds replaces the cause that [`PRECEDENCE`] has found.
+/// The first that holds replaces the general cause.
 const SPECIAL_CASES: &[SpecialCases] = &[
     SpecialCases {
         of: &[LostUpdate, CheckThenAct, WriteSkew],
@@ -252,7 +284,7 @@ const SPECIAL_CASES: &[SpecialCases] = &[
     SpecialCases {
         of: &[FailedSendDropped],
         conditions: conditions! {
-            Find no_flush_at_shutdown::while_retrying(evidence, attempt);
+            Find no_flush_at_shutdown::while_retrying(evidence, send);
         },
     },
     SpecialCases {
@@ -320,7 +352,8 @@ const SPECIAL_CASES: &[SpecialCases] = &[
 
 impl Symptoms<'_> {
     pub fn explain(mut self) -> Option<Explanation> {
-        let general = self.first(PRECEDENCE)?;
+        let rest = self.wrong_step.map_or(&[NOT_LOST][..], conditions_at);
+        let general = self.first(BEFORE_TRACE.iter().chain(rest.iter().copied().flatten()))?;
         let cause = general.cause;
         self.general = Some(general);
         let mut cases = SPECIAL_CASES.iter().filter(|cases| cases.of.contains(&cause));
@@ -328,7 +361,10 @@ impl Symptoms<'_> {
         Some(self.general?.narrowed_to(special))
     }
 
-    fn first(&self, conditions: &[Condition]) -> Option<Explanation> {
+    fn first<'c>(
+        &self,
+        conditions: impl IntoIterator<Item = &'c Condition>,
+    ) -> Option<Explanation> {
         for condition in conditions {
             match condition {
                 Condition::Find(find) if let Some(found) = find(self).flatten() => {

@@ -4,6 +4,7 @@
 use seedlog::time::Instant;
 
 use super::Evidence;
+use super::loss::WrongStep;
 use super::step::Step;
 use super::symptoms::Symptoms;
 use crate::history::{Batch, Fetch, Partition, Record, Start, Submission, Trace};
@@ -55,7 +56,8 @@ impl<'a> Evidence<'a> {
         let is_interrupted = by.is_none_or(|by| self.was_interrupted(by));
         let has_failed = attempt.is_some_and(|batch| batch.failure().is_some());
         symptoms.next_reader = self.next_reader(trace).filter(|_| is_interrupted && !has_failed);
-        symptoms.attempt = attempt;
+        symptoms.wrong_step = Some(WrongStep::Position);
+        symptoms.send = attempt;
         symptoms.uncommitted = Some(Uncommitted { input, step, fetch, responded, attempt, by });
     }
 

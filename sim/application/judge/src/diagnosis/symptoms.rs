@@ -8,7 +8,7 @@ use super::dependency::{
 use super::duplicate::{Copies, RepeatedWork};
 use super::entity::Entity;
 use super::invariant::Failure;
-use super::loss::{LateStart, Loss, MissingOutput, PassedError};
+use super::loss::{LateStart, Loss, MissingOutput, PassedError, WrongStep};
 use super::order::Reordering;
 use super::producer::{NextReader, Uncommitted};
 use super::race::Race;
@@ -75,22 +75,17 @@ pub(super) struct Symptoms<'a> {
     /// A failed call after which its instance went on.
     pub unrepeated: Option<&'a Call>,
 
-    // A loss without a commit.
+    // The trace of a lost input.
+    pub wrong_step: Option<WrongStep>,
+    /// Present if a commit has passed the input.
+    pub loss: Option<Loss<'a>>,
+    pub late_start: Option<LateStart<'a>>,
+    /// The last batch with the output. After a commit, only one of the committer counts.
+    pub send: Option<&'a Batch>,
+    pub passed_error: Option<PassedError<'a>>,
+    /// Present if the process commits no offsets.
     pub uncommitted: Option<Uncommitted<'a>>,
     pub next_reader: Option<NextReader<'a>>,
-    /// The last batch with the output.
-    pub attempt: Option<&'a Batch>,
-
-    // A loss with a commit.
-    pub committed: Option<Loss<'a>>,
-    pub late_start: Option<LateStart<'a>>,
-    /// The committer has fetched the input. Then either `send` or `unsent` is present.
-    pub fetched: Option<Loss<'a>>,
-    pub send: Option<&'a Batch>,
-    pub unsent: Option<Loss<'a>>,
-    /// That send was in a transaction that was not committed.
-    pub aborted: Option<Loss<'a>>,
-    pub passed_error: Option<PassedError<'a>>,
 
     // A duplicate.
     pub duplicate: Option<&'a Problem>,
