@@ -23,10 +23,6 @@ pub fn is_possible(diagnosis: &Diagnosis, trial: &Finished) -> bool {
 /// the cause to choose the faults that tell the two apart.
 pub fn withdraw_cause(diagnosis: &mut Diagnosis, trial: &Finished) {
     if is_possible(diagnosis, trial) {
-        diagnosis.general_cause = Some(diagnosis.cause);
-        diagnosis.cause = Cause::Unknown;
-        diagnosis.explanation = Cause::Unknown.text().into();
-        diagnosis.fix = Cause::Unknown.general_fix().into();
-        diagnosis.culprit = None;
+        diagnosis.withdraw_cause();
     }
 }

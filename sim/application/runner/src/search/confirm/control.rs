@@ -6,12 +6,11 @@
 //! limit does not show there, but the requests to the store that keeps it do.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use seedlog::collections::CollectTree as _;
 
-use super::{Rerun, rounds_of};
+use super::rerun::{rounds_of, run_trial};
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::conclusion::Undecided;
@@ -24,7 +23,7 @@ use crate::pace::Pace;
 use crate::search::scheduler::run_one_until;
 use crate::search::shrink::has_workload;
 use crate::search::{Search, SearchError};
-use crate::trial::{Context, End, Finished, Job, Seed, run_with_faults};
+use crate::trial::{Context, End, Finished, Job, Seed};
 use crate::undecided::ReasonId;
 use crate::verdict::{Violation, judge};
 
@@ -258,10 +257,7 @@ impl Search<'_> {
         let context = &Context { seed, ..*self.context };
         let monitor = self.monitor;
         let run = |_, is_aborted: &dyn Fn() -> bool| {
-            let mut rounds = rounds.clone();
-            let first = rounds.pop_front().expect("there is a round");
-            let rest = Rerun { is_aborted, rounds: Mutex::new(rounds), waits_longer: true };
-            monitor.accept(run_with_faults(context, baseline, first, &rest)?)
+            monitor.accept(run_trial(context, baseline, rounds.clone(), true, is_aborted)?)
         };
         let should_stop = || (context.workspace.is_interrupted)() || Instant::now() >= deadline;
         run_one_until(self.console, activity, &should_stop, &run)

@@ -1,9 +1,9 @@
 //! Runs the trial of a finding again, to learn which code has sent its decisive requests. Whatever
 //! happens in such a trial leaves the finding as it is.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use super::{Rerun, rounds_of};
+use super::rerun::{rounds_of, run_trial};
 use crate::baseline::Baseline;
 use crate::clock::Conditions;
 use crate::code::{Origin, Place, Sender, TrialLog};
@@ -12,7 +12,7 @@ use crate::results::Finding;
 use crate::search::scheduler::run_one_until;
 use crate::search::{Search, SearchError};
 use crate::spec::Inspection;
-use crate::trial::{Context, Finished, Seed, run_with_faults, run_without_faults};
+use crate::trial::{Context, Finished, Seed, run_without_faults};
 
 const LOOKING: &str = "looking for the place in your code";
 /// A dump may take this many times as long as the trial, and this much longer.
@@ -41,18 +41,10 @@ impl Search<'_> {
             let Some(baseline) = baseline.filter(|_| !trial.rounds.is_empty()) else {
                 return Ok(run_without_faults(context, is_aborted, &|_| {})?);
             };
-            let mut rounds = rounds_of(&trial.planned_faults(), 0);
-            let first = rounds.pop_front().expect("there is a round");
-            let rest =
-                Rerun { is_aborted, rounds: rounds.into(), waits_longer: conditions.is_rerun };
-            Ok(run_with_faults(context, baseline, first, &rest)?)
+            let rounds = rounds_of(&trial.planned_faults(), 0);
+            run_trial(context, baseline, rounds, conditions.is_rerun, is_aborted)
         };
-        let deadline = self.rerun_deadline;
-        let should_stop = || {
-            (context.workspace.is_interrupted)()
-                || deadline.is_some_and(|end| Instant::now() >= end)
-        };
-        match run_one_until(self.console, activity, &should_stop, &run) {
+        match run_one_until(self.console, activity, &self.stop_condition(), &run) {
             Err(SearchError::Trial(fatal)) if !fatal.is_harmful() => Ok(None),
             result => result,
         }

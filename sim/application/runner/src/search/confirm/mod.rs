@@ -1,6 +1,6 @@
 //! Repeats the faults of a failure in fresh trials, and reduces them.
 
-mod container;
+mod compare;
 mod control;
 mod debug;
 mod exact;
@@ -9,35 +9,30 @@ mod inspect;
 mod load;
 mod race;
 mod replay;
+mod rerun;
 mod threads;
 
-use std::collections::{BTreeSet, VecDeque};
-use std::ops::Range;
-use std::sync::Mutex;
-use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::collections::BTreeSet;
+use std::time::Duration;
 
-use seedlog::collections::CompactSort as _;
 use seedlog::message::Api;
 
 pub use self::control::{Doubtful, InputLimit};
 pub use self::first::FirstReproduction;
-use super::scheduler::{self, Jobs, Repetition};
+use self::rerun::{Planned, has_result, rounds_of};
 use super::shrink::{has_workload, shortened};
-use super::{Fallback, Search, SearchError, lock};
+use super::{Search, SearchError, lock};
 use crate::baseline::Baseline;
 use crate::claim::Kind;
-use crate::clock::{ClockKind, Conditions};
+use crate::clock::ClockKind;
 use crate::code::{Code, Threads};
-use crate::coverage::{Coverage, Example};
+use crate::coverage::Example;
 use crate::diagnosis::Cause;
 use crate::fault::{Action, Fault, InputState, Target, When};
 use crate::pace::Pace;
-use crate::plan::{Case, Position, states_at_kill};
-use crate::report::describe_rounds;
+use crate::plan::states_at_kill;
 use crate::results::{Accounting, Finding, JudgedTrial, Reruns, Suspect};
-use crate::spec::Test;
-use crate::trial::{self, Context, End, Finished, Job, Seed, State, run_with_faults};
+use crate::trial::Finished;
 use crate::verdict::{Violation, judge};
 
 const RERUNS: usize = 3;
@@ -45,54 +40,6 @@ const RERUNS: usize = 3;
 const REAL_WORKLOAD_TIME: Duration = Duration::from_mins(10);
 const CONFIRMING: &str = "confirming the failure";
 const REDUCING: &str = "reducing the failure";
-
-/// Splits the faults of a replay file into its rounds. There is at least one.
-fn rounds_of(faults: &[Fault], id: usize) -> VecDeque<Job> {
-    let mut rounds: Vec<&[Fault]> = faults.chunk_by(|_, next| !next.new_round).collect();
-    if rounds.is_empty() {
-        rounds.push(&[]);
-    }
-    let case = |faults: &[Fault]| Case {
-        faults: faults.to_vec(),
-        position: Position::Middle,
-        is_essential: true,
-    };
-    rounds.into_iter().map(|faults| Job { id, case: case(faults) }).collect()
-}
-
-/// Returns whether all faults of a trial had their effect, and all its inputs were decided.
-fn has_result(trial: &Finished, faults: &[Fault]) -> bool {
-    trial.rounds.len() == rounds_of(faults, 0).len()
-        && trial.rounds.iter().all(|it| it.is_complete && it.miss.is_none())
-}
-
-/// The remaining rounds of a rerun.
-struct Rerun<'a> {
-    is_aborted: &'a dyn Fn() -> bool,
-    rounds: Mutex<VecDeque<Job>>,
-    waits_longer: bool,
-}
-
-impl trial::Schedule for Rerun<'_> {
-    fn next(&self, _: State) -> Option<Job> {
-        lock(&self.rounds).pop_front()
-    }
-
-    fn is_aborted(&self, _: &Job) -> bool {
-        (self.is_aborted)()
-    }
-
-    fn is_rerun(&self) -> bool {
-        self.waits_longer
-    }
-}
-
-/// A trial to run.
-#[derive(Clone, Copy)]
-struct Planned<'a> {
-    faults: &'a [Fault],
-    conditions: Conditions,
-}
 
 /// The reruns of some faults.
 #[derive(Clone)]
@@ -124,22 +71,6 @@ impl Search<'_> {
         self.context.test.spec.reruns.map_or(RERUNS, |count| count.get().into())
     }
 
-    /// Returns the conditions of the rerun with some index.
-    fn conditions(&self, index: usize) -> Conditions {
-        let test = self.context.test;
-        let test_seed = test.spec.schedule_seed.unwrap_or(self.scope().seed);
-        // The recorded trial was a rerun too, and a replay needs other seeds.
-        let recorded = test.spec.trial.as_ref().map_or(0, |trial| trial.seed);
-        let seed = Seed::of_rerun(test_seed.wrapping_add(recorded.into()), index);
-        Conditions { seed: seed.0, is_rerun: true, repeats_loss: test.repeats_loss }
-    }
-
-    /// Returns a search whose reruns end after some time at the latest.
-    fn limited_to(&self, time: Option<Duration>) -> Search<'_> {
-        let end = time.map(|time| Instant::now() + time);
-        Search { rerun_deadline: end.into_iter().chain(self.rerun_deadline).min(), ..*self }
-    }
-
     /// Judges a trial, and remembers its failure even if nothing counts it.
     pub(super) fn judge<'t>(
         &'t self,
@@ -162,71 +93,6 @@ impl Search<'_> {
     /// Returns the violations of a trial that the user does not tolerate.
     pub(super) fn suspects_in(&self, baseline: &Baseline, trial: &Finished) -> Vec<Suspect> {
         self.judge(baseline, trial).suspects
-    }
-
-    fn with_test<T>(&self, test: &Test, work: impl FnOnce(&Search<'_>) -> T) -> T {
-        work(&Search { context: &Context { test, ..*self.context }, ..*self })
-    }
-
-    /// Runs the reruns with some indexes, each of which has its own seed.
-    fn repeat(
-        &self,
-        baseline: &Baseline,
-        faults: &[Fault],
-        indexes: Range<usize>,
-        activity: &str,
-    ) -> Result<Vec<Finished>, SearchError> {
-        let planned = indexes.map(|index| Planned { faults, conditions: self.conditions(index) });
-        self.run_each(baseline, &Vec::from_iter(planned), activity)
-    }
-
-    /// Returns the trials in order. The rounds of each have its index as their ID.
-    fn run_each(
-        &self,
-        baseline: &Baseline,
-        planned: &[Planned<'_>],
-        activity: &str,
-    ) -> Result<Vec<Finished>, SearchError> {
-        let context = self.context;
-        let times = planned.len();
-        let monitor = self.monitor;
-        let rerun = |index: usize, is_aborted: &dyn Fn() -> bool| {
-            let Planned { faults, conditions } = planned[index];
-            let mut test = context.test.clone();
-            test.repeats_loss = conditions.repeats_loss;
-            let context = &Context { test: &test, seed: Seed(conditions.seed), ..*context };
-            let mut rounds = rounds_of(faults, index);
-            let first = rounds.pop_front().expect("there is a round");
-            let rest =
-                Rerun { is_aborted, rounds: rounds.into(), waits_longer: conditions.is_rerun };
-            monitor.accept(run_with_faults(context, baseline, first, &rest)?)
-        };
-        let deadline = self.rerun_deadline;
-        let should_stop = || {
-            (context.workspace.is_interrupted)()
-                || deadline.is_some_and(|deadline| Instant::now() >= deadline)
-        };
-        let work = Repetition::new(times, &should_stop, &rerun);
-        // All reruns start at once unless the user has limited the trials.
-        let jobs = Jobs { min: self.jobs.max.min(RERUNS), ..self.jobs };
-        let mut trials = Vec::new();
-        let mut keep = |trial: Finished| {
-            for line in describe_rounds(&trial, &Coverage::default()) {
-                (self.console.detail)(&line);
-            }
-            trials.push(trial);
-        };
-        let show_progress = || match jobs.max {
-            1 => {
-                let number = times - work.left.load(Ordering::Relaxed);
-                (self.console.progress)(&format!("{activity} ({number} of {times})"));
-            }
-            _ => (self.console.progress)(activity),
-        };
-        scheduler::run(&work, jobs, &mut keep, &show_progress)?;
-        trials.retain(|trial| !matches!(trial.end, End::Aborted(_)));
-        trials.compact_sort_by_key(|trial| trial.rounds.first().map(|round| round.job.id));
-        Ok(trials)
     }
 
     fn evaluate(
@@ -444,45 +310,6 @@ impl Search<'_> {
             return Ok(best);
         }
         Ok(self.try_replacement(baseline, &earliest, suspect, is_same)?.unwrap_or(best))
-    }
-
-    /// Fails if a finding may be due to a key or a lease that had not expired in an outside server.
-    /// Long faults would take too long with the real clock.
-    pub(super) fn compare_with_real_clock(
-        &self,
-        baseline: &Baseline,
-        finding: &Finding,
-    ) -> Result<(), SearchError> {
-        if !self.context.clock.is_simulated()
-            || self.context.test.spec.clock.is_some()
-            || !finding.trial.history.has_outside_server
-            || has_long(&finding.faults)
-        {
-            return Ok(());
-        }
-        let context = &Context { clock: ClockKind::Real, ..*self.context };
-        let search = Search { context, ..*self };
-        let search = search.limited_to(time_limit(ClockKind::Real, &finding.faults));
-        for rerun in 0..RERUNS {
-            let trials = search.repeat(
-                baseline,
-                &finding.faults,
-                rerun..rerun + 1,
-                "confirming with the real clock",
-            )?;
-            let attempt =
-                self.evaluate(baseline, &finding.faults, &trials, finding.diagnosis.violation);
-            if attempt.reruns.reproduced > 0 || (self.console.is_interrupted)() {
-                return Ok(());
-            } else if trials.is_empty() && rerun == 0 {
-                (self.console.line)(
-                    "warning: the load takes too long to confirm the failure with the real clock; \
-                     to try that, replay it with --clock real",
-                );
-                return Ok(());
-            }
-        }
-        Err(Fallback::NotRepeated.into())
     }
 }
 

@@ -3,6 +3,7 @@
 
 use seedlog_judge::trial::Runtime;
 
+use super::compare::Change;
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::code::Threads;
@@ -29,10 +30,9 @@ impl Search<'_> {
         {
             return Ok(());
         }
-        let mut test = self.context.test.clone();
-        test.inspection = Some(Inspection::Hang);
-        let rerun = self
-            .with_test(&test, |search| search.run_again(baseline, trial, "taking a thread dump"))?;
+        let rerun = self.with_change(Change::Inspect(Inspection::Hang), |search| {
+            search.run_again(baseline, trial, "taking a thread dump")
+        })?;
         if let Some(rerun) = rerun {
             finding.threads = Threads::read(&rerun);
             trial.log.extend(Threads::dump_of(&rerun).into_iter().map(|note| Note {
