@@ -8,7 +8,6 @@ use seedlog::collections::CompactSort as _;
 use seedlog::time::millis;
 use seedlog_run::delivery::counted;
 use serde::Serialize;
-use serde_json::{Value, json};
 use strum::VariantArray as _;
 
 use super::Row;
@@ -42,6 +41,18 @@ impl ClassResult {
             ClassResult::LeftOut => "left out",
         }
     }
+}
+
+#[derive(Serialize)]
+pub struct ClassJson {
+    class: Class,
+    result: ClassResult,
+    planned: usize,
+    covered: usize,
+    longest_recovery_ms: Option<i64>,
+    /// The most affected inputs by kind, or `None` if that was not judged.
+    #[serde(flatten)]
+    counts: BTreeMap<&'static str, Option<usize>>,
 }
 
 struct Summary {
@@ -121,18 +132,16 @@ impl Summary {
         cells
     }
 
-    fn json(&self) -> Value {
-        let mut json = json!({
-            "class": self.class,
-            "result": self.result,
-            "planned": self.planned,
-            "covered": self.covered,
-            "longest_recovery_ms": self.worst.recovery.map(millis),
-        });
-        for kind in Kind::ALL {
-            json[kind.key()] = json!(self.worst.counts.get(&kind));
+    fn json(&self) -> ClassJson {
+        let counts = Kind::ALL.map(|kind| (kind.key(), self.worst.counts.get(&kind).copied()));
+        ClassJson {
+            class: self.class,
+            result: self.result,
+            planned: self.planned,
+            covered: self.covered,
+            longest_recovery_ms: self.worst.recovery.map(millis),
+            counts: counts.into(),
         }
-        json
     }
 }
 
@@ -243,7 +252,7 @@ impl ClassTable {
     }
 
     /// Scripts may rely on the positions of the classes, so `races` comes last.
-    pub fn json(&self) -> Value {
+    pub fn json(&self) -> Vec<ClassJson> {
         let mut summaries = Vec::from_iter(&self.summaries);
         summaries.compact_sort_by_key(|summary| summary.class == Class::Races);
         summaries.into_iter().map(Summary::json).collect()

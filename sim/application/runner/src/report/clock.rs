@@ -1,8 +1,5 @@
 //! Says which clock a test had, and what that has left untested.
 
-use seedlog::time::millis;
-use serde_json::{Value, json};
-
 use super::Row;
 use crate::fault::Class;
 use crate::history::describe_duration;
@@ -23,7 +20,7 @@ pub fn timing(finding: &Finding) -> Option<Row> {
 }
 
 /// Returns the servers whose clock differs from the application's.
-fn outside_servers(test: &Settings, results: &Results) -> Vec<String> {
+pub fn outside_servers(test: &Settings, results: &Results) -> Vec<String> {
     if !results.clock.is_simulated() {
         return Vec::new();
     }
@@ -78,18 +75,4 @@ pub fn rows(test: &Settings, results: &Results) -> Vec<Row> {
         rows.push(("missed", text));
     }
     rows
-}
-
-pub fn json(test: &Settings, results: &Results) -> Value {
-    let times = &results.times;
-    json!({
-        "kind": results.clock,
-        "fallback": results.fallback.as_ref().map(ToString::to_string),
-        "simulated_ms": millis(times.real + times.skipped),
-        "real_ms": millis(times.real),
-        "may_not_repeat": times.disturbances,
-        "start_time": times.start_time,
-        "longest_outage_ms": times.longest_outage.map(millis),
-        "outside_servers": outside_servers(test, results),
-    })
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::Row;
 use crate::code::{Excerpt, Logged, Origin, Place, Sender, TrialLog};
@@ -22,6 +22,21 @@ pub struct Lead {
     excerpt: Option<Excerpt>,
     pub request: Option<SentRequest>,
     stack: Vec<String>,
+}
+
+#[derive(Serialize)]
+pub struct LeadJson<'a> {
+    file: Option<&'a str>,
+    line: Option<u32>,
+    text: &'a str,
+    source: Option<SourceJson<'a>>,
+    stack: &'a [String],
+}
+
+#[derive(Serialize)]
+struct SourceJson<'a> {
+    first_line: u32,
+    lines: &'a [String],
 }
 
 impl Lead {
@@ -77,16 +92,18 @@ impl Lead {
         (PLACE, text)
     }
 
-    pub fn json(&self) -> Value {
+    pub fn json(&self) -> LeadJson<'_> {
         let Lead { place, text, excerpt, stack, .. } = self;
-        let source = excerpt
-            .as_ref()
-            .map(|excerpt| json!({ "first_line": excerpt.first_line, "lines": excerpt.lines }));
-        json!({
-            "file": place.as_ref().map(|place| &place.file),
-            "line": place.as_ref().map(|place| place.line),
-            "text": text, "source": source, "stack": stack,
-        })
+        LeadJson {
+            file: place.as_ref().map(|place| &*place.file),
+            line: place.as_ref().map(|place| place.line),
+            text,
+            source: (excerpt.as_ref()).map(|excerpt| SourceJson {
+                first_line: excerpt.first_line,
+                lines: &excerpt.lines,
+            }),
+            stack,
+        }
     }
 }
 

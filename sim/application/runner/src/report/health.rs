@@ -2,7 +2,6 @@
 
 use seedlog::collections::CompactSort as _;
 use seedlog_run::delivery::counted;
-use serde_json::{Value, json};
 
 use super::Row;
 use crate::health::SymptomKind;
@@ -23,12 +22,4 @@ pub fn rows(results: &Results) -> Vec<Row> {
     }));
     rows.extend((more > 0).then(|| ("", format!("--json lists {more} more places of crashes"))));
     rows
-}
-
-pub fn json(results: &Results) -> Value {
-    let all = results.health.0.iter().map(|(kind, seen)| {
-        let kind: &str = kind.into();
-        json!({ "kind": kind, "text": seen.text, "faults": seen.faults, "count": seen.count })
-    });
-    all.collect()
 }

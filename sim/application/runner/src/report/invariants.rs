@@ -1,7 +1,5 @@
 //! Says how far the invariants of a test file were checked.
 
-use serde_json::{Value, json};
-
 use super::Row;
 use crate::baseline::Baseline;
 use crate::history::{BadRows, Destination};
@@ -66,9 +64,4 @@ fn reads_no_topic(baseline: &Baseline, invariant: &Invariant) -> bool {
         && invariant.mentions.tables.contains("records")
         && !logs
             .any(|(partition, _)| invariant.guards(&Destination::Topic(partition.topic.clone())))
-}
-
-pub fn json(results: &Results) -> Value {
-    let evaluations = &results.coverage.evaluations;
-    json!({ "commits": evaluations.commits, "checked_commits": evaluations.checked_commits })
 }

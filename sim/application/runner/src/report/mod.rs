@@ -1,5 +1,5 @@
-//! The result of a test, as text and as JSON. `classes` has the table, `rows` words the coverage,
-//! and `page` has the data of the HTML page.
+//! The result of a test. `classes` has its table, and `rows` words the coverage. `json` and
+//! `search_json` have the keys of `--json`, and `page` has the data of the HTML page.
 
 mod accept;
 mod classes;
@@ -9,10 +9,12 @@ mod conclusion;
 mod effects;
 mod health;
 mod invariants;
+mod json;
 mod network;
 mod page;
 mod race;
 mod rows;
+mod search_json;
 mod shards;
 mod stores;
 #[cfg(test)]
@@ -26,14 +28,14 @@ use seedlog::collections::CompactSort as _;
 use seedlog_run::delivery::counted;
 use seedlog_run::run::{Verdict, shell_word};
 use seedlog_serve::{Session, recording};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use crate::baseline::Baseline;
 use crate::claim::Kind;
 use crate::conclusion::{Pass, Undecided};
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, framework_name, outline};
-use crate::fault::{Class, Fault, describe_all};
+use crate::fault::{Fault, describe_all};
 use crate::history::describe_duration;
 use crate::invariant::Condition;
 use crate::proposal::propose;
@@ -84,26 +86,7 @@ struct Totals {
 impl Totals {
     fn new(test: &Settings, results: &Results, time: Duration) -> Totals {
         let classes = ClassTable::new(test, results);
-        let outputs = results.baseline.iter().flat_map(|baseline| &baseline.judged);
-        let reasons = results.undecided.iter().map(|undecided| &undecided.reason);
-        let mut json = totals(&results.coverage, time);
-        json.extend(object(json!({
-            "outputs": outputs.map(ToString::to_string).collect::<Value>(),
-            "writes": writes::json(results),
-            "stores": stores::json(test, results),
-            "network": network::json(test, results),
-            "topics": results.topics.as_ref().and_then(|topics| topics.json.parse::<Value>().ok()),
-            "model": writes::model(results),
-            "invariants": invariants::json(results),
-            "doubts": reasons.clone().map(ToString::to_string).collect::<Value>(),
-            "doubt_ids": reasons.map(|reason| reason.id.name()).collect::<Value>(),
-            "health": health::json(results),
-            "digest": results.digest,
-            "clock": clock::json(test, results),
-            "kafka": test.kafka,
-            "classes": classes.json(),
-            "plan": shards::PlanResult::new(test, results, &classes),
-        })));
+        let json = search_json::to_map(test, results, &classes, time);
         Totals { json, grid: page::grid(results), classes }
     }
 }
@@ -570,58 +553,6 @@ impl Outcome {
         }
         text
     }
-
-    /// Returns the keys about its trial.
-    fn trial_json(&self) -> Map<String, Value> {
-        let timeline: Vec<&str> = self.steps.iter().map(|note| &*note.message).collect();
-        let mut json = object(json!({
-            "verdict": self.label, "summary": self.summary, "story": timeline, "cause": null,
-            "reason_id": self.reason.map(ReasonId::name),
-        }));
-        if self.replay_path.is_some() {
-            json.extend(object(json!({ "replay": self.replay_path, "log": self.log_path })));
-        }
-        if let Some(Finding { diagnosis, faults, reruns, found_after, trial, .. }) = &self.finding {
-            let usage = &trial.observations.clock;
-            let Diagnosis { violation, count, cause, software, library, .. } = diagnosis;
-            let kind = match violation {
-                Violation::Check => "check",
-                Violation::Invariant(_) => "invariant",
-                Violation::Copies => "copies",
-                Violation::Recovery => "recovery",
-                Violation::Claim(kind) => kind.key(),
-            };
-            json.extend(object(json!({
-                "kind": kind, "count": count,
-                "invariant": self.invariant, "accept": self.entry, "intent": self.intent,
-                "place": self.leads.iter().find_map(|lead| lead.place.as_ref()),
-                "places": self.leads.iter().map(Lead::json).collect::<Value>(),
-                "rows": diagnosis.bad_rows.as_ref().map(|bad| &bad.rows), "cause": cause.id(),
-                "explanation": diagnosis.explanation, "class": Class::of(faults),
-                "fix": diagnosis.fix, "culprit": diagnosis.culprit.map(Culprit::key),
-                "client": library, "faults": faults, "reproduced": reruns.reproduced,
-                "reruns": reruns.count, "reruns_without_result": reruns.without_result,
-                "digest": usage.digest, "repeats_exactly": reruns.is_exact,
-                "trial_seed": usage.conditions.map(|conditions| conditions.seed),
-                "reruns_with_same_input": reruns.with_same_input,
-                "known_issue": KnownIssue::find(*software, *cause).map(KnownIssue::link),
-                "found_after_ms": seedlog::time::millis(*found_after),
-            })));
-        }
-        json
-    }
-
-    #[must_use]
-    pub fn json(&self) -> Value {
-        let mut json = self.totals.json.clone();
-        json.extend(self.trial_json());
-        json.insert(
-            "further".into(),
-            self.further.iter().map(|it| Value::from(it.trial_json())).collect(),
-        );
-        json.insert("text".into(), self.text().into());
-        json.into()
-    }
 }
 
 impl Redact for Outcome {
@@ -695,40 +626,4 @@ fn rows_text(rows: &[Row]) -> String {
         format!("{:<width$} {text}\n", format!("{label}{colon}"))
     });
     lines.collect()
-}
-
-fn object(value: Value) -> Map<String, Value> {
-    if let Value::Object(object) = value { object } else { Map::new() }
-}
-
-fn totals(coverage: &Coverage, time: Duration) -> Map<String, Value> {
-    let shares = rows::by_request(coverage).into_iter().map(|((process, request), share)| {
-        let run = share.covered;
-        let planned = share.planned;
-        json!({ "process": process, "request": request, "run": run, "planned": planned })
-    });
-    let trials_with = Kind::ALL.map(|kind| {
-        let trials = coverage.occurrences.get(&kind).map_or(0, |seen| seen.trials);
-        (kind.key().to_owned(), trials.into())
-    });
-    let not_judged = coverage
-        .not_judged
-        .iter()
-        .map(|(reason, count)| (reason.key().to_owned(), (*count).into()));
-    let missed = coverage.planned().filter(|entry| !entry.status.is_covered()).map(|entry| {
-        let case = &entry.case;
-        let reason = entry.status.detail();
-        json!({
-            "faults": case.faults, "class": case.class(), "essential": case.is_essential,
-            "why": reason,
-        })
-    });
-    object(json!({
-        "trials": coverage.trials, "stalled": coverage.stalled_trials, "seconds": time.as_secs(),
-        "covered": coverage.entries.iter().filter(|it| it.status.is_covered()).count(),
-        "coverage": shares.collect::<Value>(), "missed": missed.collect::<Value>(),
-        "chains": coverage.share().chains, "reactions": coverage.reactions.count(),
-        "trials_with": Map::from_iter(trials_with), "inputs": coverage.inputs,
-        "not_judged": Map::from_iter(not_judged),
-    }))
 }

@@ -2,10 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
-
 use super::Row;
-use crate::history::{Connection, ConnectionOutcome};
+use crate::history::Connection;
 use crate::results::{Results, Settings};
 
 /// Returns the distinct attempts of all trials.
@@ -37,31 +35,4 @@ pub fn rows(test: &Settings, results: &Results) -> Vec<Row> {
         .into_iter()
         .map(|(outcome, addresses)| format!("{} {outcome}", Vec::from_iter(addresses).join(", ")));
     texts.map(|text| ("network", text)).collect()
-}
-
-pub fn json(test: &Settings, results: &Results) -> Value {
-    let attempts = attempts(results);
-    if test.isolate || !attempts.is_empty() {
-        attempts.iter().map(entry).collect()
-    } else {
-        Value::Null
-    }
-}
-
-fn entry(attempt: &Connection) -> Value {
-    let status = match attempt.outcome {
-        ConnectionOutcome::Forwarded(_) => "forwarded",
-        ConnectionOutcome::Exempt(_) => "exempt",
-        ConnectionOutcome::Waived => "waived",
-        ConnectionOutcome::Refused | _ => "refused",
-    };
-    json!({
-        "process": attempt.process,
-        "host": attempt.to.host,
-        "port": attempt.to.port,
-        "kind": attempt.kind,
-        "request": attempt.request.as_ref().map(|line| format!("{} {}", line.method, line.path)),
-        "status": status,
-        "detail": attempt.outcome.to_string(),
-    })
 }

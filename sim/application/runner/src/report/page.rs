@@ -159,7 +159,7 @@ impl Outcome {
         own_rows.retain(|(label, _)| ![PLACE, RACE].contains(label));
         json!({
             "title": self.summary, "rows": rows(&own_rows), "race": self.race(),
-            "places": self.leads.iter().map(Lead::json).collect::<Value>(),
+            "places": Vec::from_iter(self.leads.iter().map(Lead::json)),
             "record": input.map(|input| format!("input {}", token(input))), "lanes": self.lanes(),
             "events": self.facts.iter().map(|fact| self.event(fact)).collect::<Value>(),
             "log": log.collect::<Value>(),

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use seedlog_catalog::stores::StoreKind;
-use serde_json::{Value, json};
 
 use super::Row;
 use crate::baseline::Baseline;
@@ -25,13 +24,7 @@ pub fn rows(test: &Settings, results: &Results) -> Vec<Row> {
     rows
 }
 
-pub fn json(test: &Settings, results: &Results) -> Value {
-    test.products()
-        .map(|product| json!({ "name": product.name, "not_tested": not_tested(product, results) }))
-        .collect()
-}
-
-fn not_tested(product: &StoreKind, results: &Results) -> Vec<String> {
+pub fn not_tested(product: &StoreKind, results: &Results) -> Vec<String> {
     let Some(baseline) = &results.baseline else { return Vec::new() };
     let mut gaps: Vec<String> = product.not_tested.iter().map(ToString::to_string).collect();
     // A replay, and a search that stops at a finding, leave out most faults anyway.

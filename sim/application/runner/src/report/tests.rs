@@ -46,7 +46,7 @@ fn with_duplicates() -> Results {
 }
 
 fn crashes(results: &Results) -> Value {
-    ClassTable::new(&Settings::of(&test()), results).json()[2].clone()
+    serde_json::to_value(&ClassTable::new(&Settings::of(&test()), results).json()[2]).unwrap()
 }
 
 #[test]

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
-
 use super::Row;
 use crate::baseline::Baseline;
 use crate::claim::Kind;
@@ -12,7 +10,7 @@ use crate::results::Results;
 use crate::verdict::ordered_tables;
 
 /// Returns the writes of all trials.
-fn inventory(results: &Results) -> Inventory {
+pub fn inventory(results: &Results) -> Inventory {
     let mut inventory = results.coverage.inventory.clone();
     if let Some(baseline) = &results.baseline {
         inventory.merge(baseline.inventory.clone());
@@ -70,28 +68,4 @@ fn start_at_end(baseline: &Baseline) -> Option<String> {
          of a partition, and would skip records",
         instance.process()
     ))
-}
-
-pub fn json(results: &Results) -> Value {
-    let entries = inventory(results).entries.into_iter().map(|(subject, status)| {
-        let option = match &status {
-            Status::Unknown(gap) => Some(gap.waiver(&subject)),
-            Status::Waived => Some(subject.waiver()),
-            Status::Judged(_) | Status::Exempt(_) => None,
-        };
-        json!({
-            "name": subject.to_string(),
-            "status": status.key(),
-            "detail": status.describe(&subject),
-            "option": option,
-        })
-    });
-    entries.collect()
-}
-
-pub fn model(results: &Results) -> Value {
-    let roles = results.baseline.iter().flat_map(|baseline| baseline.model.assignments());
-    roles
-        .map(|role| json!({ "name": role.subject, "role": role.role, "rule": role.rule.id() }))
-        .collect()
 }
