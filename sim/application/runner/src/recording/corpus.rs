@@ -39,6 +39,10 @@ pub static CASES: LazyLock<Vec<Case>> = LazyLock::new(|| {
 });
 
 impl Case {
+    fn expected_cause(&self) -> Option<&str> {
+        self.name.strip_prefix("cause-")?.strip_suffix("-buggy")
+    }
+
     pub fn expected_verdict(&self) -> Verdict {
         match self.name.rsplit('-').next() {
             Some("fixed") => Verdict::Held,
@@ -64,6 +68,9 @@ fn each_recorded_test_keeps_its_model_its_verdict_and_its_cause() {
         let outcome = case.recording.judge(&|_, _| {}).unwrap();
         assert_eq!(outcome.verdict, case.expected_verdict(), "{}: {}", case.name, outcome.text());
         let json = outcome.json();
+        if let Some(expected) = case.expected_cause() {
+            assert_eq!(json["cause"], expected, "{}", outcome.text());
+        }
         let mut lines = vec![format!("verdict: {}, cause: {}", json["verdict"], json["cause"])];
         for choice in json["model"].as_array().into_iter().flatten() {
             let [name, role, rule] =
