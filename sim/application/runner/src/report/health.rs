@@ -3,7 +3,7 @@
 use seedlog::collections::CompactSort as _;
 use seedlog_run::delivery::counted;
 
-use super::Row;
+use super::{Row, number};
 use crate::health::SymptomKind;
 use crate::results::Results;
 
@@ -20,6 +20,7 @@ pub fn rows(results: &Results) -> Vec<Row> {
         let times = counted(seen.count, "time");
         (kind.into(), format!("{} ({times}, first after {})", seen.text, seen.faults))
     }));
-    rows.extend((more > 0).then(|| ("", format!("--json lists {more} more places of crashes"))));
+    let places = counted(number(more), "more place");
+    rows.extend((more > 0).then(|| ("", format!("--json lists {places} where it crashed"))));
     rows
 }
