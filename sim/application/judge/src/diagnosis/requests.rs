@@ -113,6 +113,7 @@ struct Write {
     destination: Destination,
     has_failed: bool,
     has_changed_nothing: bool,
+    has_key_conflict: bool,
     has_effect: bool,
 }
 
@@ -124,6 +125,8 @@ enum Subject {
     CommitOfTable,
     FailedWrite,
     WriteWithoutChange,
+    /// A call that was rejected because another body had used its idempotency key.
+    KeyConflict,
     /// The write to the output that has the problem.
     Output,
     /// Two writes that should be one, or have another order.
@@ -152,9 +155,10 @@ const fn subjects(cause: Cause) -> &'static [Subject] {
         | RetryReorders
         | PartialFailureIgnored
         | PartialRetry
-        | RejectedAsInvalid
-        | IdempotencyBodyChanged => &[Subject::FailedWrite],
-        AssumedOrder | IdempotencyKeyReused => &[Subject::WriteWithoutChange],
+        | RejectedAsInvalid => &[Subject::FailedWrite],
+        AssumedOrder => &[Subject::WriteWithoutChange],
+        IdempotencyBodyChanged => &[Subject::KeyConflict],
+        IdempotencyKeyReused => &[Subject::KeyConflict, Subject::WriteWithoutChange],
         NonIdempotentWrite
         | Zombie
         | Resend
@@ -189,6 +193,7 @@ fn writes_for(history: &History, input: usize) -> Vec<Write> {
             destination: destination_of(call),
             has_failed: call.failure.is_some() && later.all(|other| other.failure.is_none()),
             has_changed_nothing: call.rows == Some(0) && call.failure.is_none(),
+            has_key_conflict: call.has_key_conflict,
             has_effect: call.has_effect(),
         });
     }
@@ -198,6 +203,7 @@ fn writes_for(history: &History, input: usize) -> Vec<Write> {
             destination: Destination::Topic(batch.to.topic.clone()),
             has_failed: batch.acknowledged().is_none(),
             has_changed_nothing: false,
+            has_key_conflict: false,
             has_effect: history.logged(batch) == Logged::Readable,
         }));
     }
@@ -323,6 +329,7 @@ impl Work<'_> {
             Subject::CommitOfTable => self.commit_of_table(),
             Subject::FailedWrite => self.failed_request(),
             Subject::WriteWithoutChange => self.first(|write| write.has_changed_nothing),
+            Subject::KeyConflict => self.first(|write| write.has_key_conflict),
             Subject::Output => self.output(),
             Subject::TwoWrites => return self.two_writes(),
             Subject::FirstWriteOfEach => {
