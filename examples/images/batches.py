@@ -19,6 +19,8 @@ consumer = Consumer(
         "group.id": "billing",
         "auto.offset.reset": "earliest",
         "auto.commit.interval.ms": 500,
+        # Otherwise, close() can commit a record that poll() has not returned.
+        "enable.auto.offset.store": False,
     }
 )
 stopping = threading.Event()
@@ -29,5 +31,6 @@ while not stopping.is_set():
     order = consumer.poll(0.5)
     if order is not None and not order.error():
         producer.produce("invoices", order.value(), order.key())
+        consumer.store_offsets(order)
 producer.flush()
 consumer.close()
