@@ -11,7 +11,15 @@ from pathlib import Path
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer
 
 servers = os.environ["KAFKA_BOOTSTRAP_SERVERS"]
-producer = Producer({"bootstrap.servers": servers, "enable.idempotence": True, "max.in.flight": 1})
+producer = Producer(
+    {
+        "bootstrap.servers": servers,
+        "enable.idempotence": True,
+        "max.in.flight": 1,
+        # An invoice is as large as its order, and the default is below the limit of the brokers.
+        "message.max.bytes": 2_000_000,
+    }
+)
 consumer = Consumer(
     {
         "bootstrap.servers": servers,
