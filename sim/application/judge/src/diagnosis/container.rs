@@ -44,15 +44,6 @@ impl Diagnosis {
         self.culprit = None;
     }
 
-    /// Makes the cause unknown, because the trial has another explanation.
-    pub fn withdraw_cause(&mut self) {
-        self.general_cause = Some(self.cause);
-        self.cause = Cause::Unknown;
-        self.explanation = Cause::Unknown.text().into();
-        self.fix = Cause::Unknown.general_fix().into();
-        self.culprit = None;
-    }
-
     /// Returns the cause that a single trial shows, to which `--skip` and accepted findings apply.
     pub fn cause_in_trial(&self) -> Cause {
         if self.cause == Cause::Unknown || Cause::OF_CONTAINERS.contains(&self.cause) {

@@ -128,6 +128,15 @@ pub struct Diagnosis {
 }
 
 impl Diagnosis {
+    /// Makes the cause unknown, because the trial has another explanation.
+    pub fn withdraw_cause(&mut self) {
+        self.general_cause = Some(self.cause);
+        self.cause = Cause::Unknown;
+        self.explanation = Cause::Unknown.text().into();
+        self.fix = Cause::Unknown.general_fix().into();
+        self.culprit = None;
+    }
+
     /// Returns one for a run without faults, which has no baseline to be compared with.
     pub(crate) fn without_faults(
         violation: Violation,

@@ -94,17 +94,14 @@ pub fn is_public(value: &str) -> bool {
     let is_variable = value.strip_prefix('$').is_some_and(|name| {
         name.starts_with(['{', '(']) || name.chars().all(|next| matches!(next, 'A'..='Z' | '_'))
     });
-    let is_placeholder = value.strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
-    value.len() < MIN_LENGTH
-        || value.ends_with(HIDDEN)
-        || value.contains("{env:")
-        || is_variable
-        || is_placeholder
-            .is_some_and(|name| name.chars().all(|next| matches!(next, 'a'..='z' | '-')))
-        || is_public_value(&inner)
-        || is_listed(PLACEHOLDERS, &inner)
-        || REPORT_WORDS.contains(&value)
-        || is_dummy(value)
+    let in_braces = value.strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
+    let is_placeholder = value.contains("{env:")
+        || in_braces.is_some_and(|name| name.chars().all(|next| matches!(next, 'a'..='z' | '-')));
+    let is_masked = value.ends_with(HIDDEN) || is_listed(PLACEHOLDERS, &inner);
+    // Hiding one of these everywhere would make a report unreadable.
+    let is_common =
+        value.len() < MIN_LENGTH || is_public_value(&inner) || REPORT_WORDS.contains(&value);
+    is_variable || is_placeholder || is_masked || is_common || is_dummy(value)
 }
 
 /// Returns whether a value could be a word of a sentence.
@@ -116,12 +113,12 @@ fn is_word(value: &str) -> bool {
 /// Returns whether a value is neither a word, a number, a name nor a path.
 pub fn is_random(value: &str) -> bool {
     let has_both_cases = value.contains(char::is_uppercase) && value.contains(char::is_lowercase);
-    value.len() >= MIN_LENGTH_IN_WORD
-        && value.contains(char::is_alphabetic)
-        && (value.contains(char::is_numeric) || has_both_cases && !is_word(value))
-        && !value.trim_end_matches('=').contains([' ', '='])
-        && !value.starts_with('/')
-        && !value.contains("://")
+    let is_mixed = value.contains(char::is_alphabetic)
+        && (value.contains(char::is_numeric) || has_both_cases && !is_word(value));
+    // Only the padding of Base64 may be an equals sign.
+    let has_several_parts = value.trim_end_matches('=').contains([' ', '=']);
+    let is_location = value.starts_with('/') || value.contains("://");
+    value.len() >= MIN_LENGTH_IN_WORD && is_mixed && !has_several_parts && !is_location
 }
 
 /// Returns the content of the string at the start of some text. It may be cut off.

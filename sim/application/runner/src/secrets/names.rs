@@ -51,14 +51,14 @@ impl Sensitivity {
         let is_topic = before.iter().any(|word| word == "topic")
             && Sensitivity::of(last) == Sensitivity::Public
             && !letters.contains("jaas");
-        if is_location(name)
-            || is_topic
-            || name.starts_with("--no-")
-            || (last == "topic" || words[0] == "topic")
-                && !is_listed("password secret key token", last)
-            || is_listed(PUBLIC_LAST_WORDS, last)
-            || is_listed(PUBLIC_LAST_PAIRS, &last_pair)
-        {
+        let names_topic = is_topic
+            || ((last == "topic" || words[0] == "topic")
+                && !is_listed("password secret key token", last));
+        // These describe a secret, such as its file or its lifetime, and are none themselves.
+        let has_public_ending =
+            is_listed(PUBLIC_LAST_WORDS, last) || is_listed(PUBLIC_LAST_PAIRS, &last_pair);
+        let is_switch = name.starts_with("--no-");
+        if is_location(name) || names_topic || has_public_ending || is_switch {
             Sensitivity::Public
         } else if is_certain {
             Sensitivity::Certain

@@ -58,11 +58,11 @@ fn is_public(before: &str, literal: &str, after: &str) -> bool {
         || function.ends_with("error")
         || function.ends_with("exception");
     let first_word = literal.trim_start().split_once([' ', '\n']).unwrap_or_default().0;
-    literal.len() < MIN_LENGTH
-        || is_public_value(literal)
-        || is_name && (is_index || is_key)
-        || has_public_argument && !named::is_random(literal)
-        || is_listed(SQL_STARTS, &first_word.to_ascii_lowercase())
+    let is_common = literal.len() < MIN_LENGTH || is_public_value(literal);
+    let names_field = is_name && (is_index || is_key);
+    let is_message_or_topic = has_public_argument && !named::is_random(literal);
+    let is_sql = is_listed(SQL_STARTS, &first_word.to_ascii_lowercase());
+    is_common || names_field || is_message_or_topic || is_sql
 }
 
 /// Returns what follows the name of a secret in a comment.

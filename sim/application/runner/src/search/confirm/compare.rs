@@ -78,11 +78,11 @@ impl Search<'_> {
         baseline: &Baseline,
         finding: &Finding,
     ) -> Result<(), SearchError> {
-        let has_chosen_simulation =
+        let is_simulated_by_default =
             self.context.clock.is_simulated() && self.context.test.spec.clock.is_none();
         // Long faults would take too long with the real clock.
         let can_compare = finding.trial.history.has_outside_server && !has_long(&finding.faults);
-        if !has_chosen_simulation || !can_compare {
+        if !is_simulated_by_default || !can_compare {
             return Ok(());
         }
         let limited = self.limited_to(time_limit(ClockKind::Real, &finding.faults));
