@@ -99,7 +99,7 @@ pub(super) struct FixContext<'a> {
     pub has_detail: bool,
     /// Whether the process commits offsets, and nothing has replaced the general fix.
     pub may_advise_on_commits: bool,
-    software: Software,
+    pub software: Software,
 }
 
 impl FixContext<'_> {

@@ -96,6 +96,11 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
             KafkaGo, &[RetryWithoutIdempotence],
             "kafka-go has no idempotent producer; let the readers deduplicate, or use another client",
         ),
+        row(
+            Sarama, &[CommitBeforeAck],
+            "call MarkMessage only after a SyncProducer has returned from SendMessage without an \
+             error, or after the output has come back on Successes()",
+        ),
         row(Sarama, &[Acks], "set Producer.RequiredAcks = sarama.WaitForAll"),
         row(
             Sarama, &[RetryWithoutIdempotence],
@@ -111,6 +116,11 @@ const SPECIFIC_FIXES: &[SpecificFix] = {
         row(
             Librdkafka, &[RetryWithoutIdempotence],
             "set enable.idempotence=true, and max.in.flight=1 to avoid a known loss in librdkafka",
+        ),
+        row(
+            KafkaJs, &[CommitBeforeAck],
+            "await each send before eachMessage returns or the offset is resolved, or use a \
+             transaction",
         ),
         row(KafkaJs, &[Acks], "send with acks: -1"),
         row(

@@ -5,19 +5,21 @@ use std::time::Duration;
 use super::{Definition, Hooks};
 use crate::diagnosis::fix::FixContext;
 use crate::diagnosis::loss::{Loss, PassedError, is_retriable};
-use crate::diagnosis::{Cause, Evidence, Explanation};
+use crate::diagnosis::{Cause, Evidence, Explanation, Software};
 use crate::history::{Batch, History};
 use crate::instance::Instance;
 
 pub const DEFINITION: Definition = Definition {
     text: "offsets are committed before the output is acknowledged",
-    fix: "commit last, after flushing the producer and checking its results, or use a \
-        transaction",
+    fix: "commit last, after waiting for the result of each send, or use a transaction",
     seen: "The offset was committed before the broker had acknowledged the output.",
     hooks: Hooks { refine_fix: Some(refine_fix), ..Hooks::NONE },
     #[cfg(test)]
     examples: tests::EXAMPLES,
 };
+
+const FIX_WITH_FLUSH: &str =
+    "commit last, after flushing the producer and checking its results, or use a transaction";
 
 /// The client had not reported the error, so the application cannot have ignored it.
 pub fn before_retry(
@@ -55,6 +57,10 @@ fn was_stopped_before_retry(evidence: &Evidence<'_>, loss: &Loss<'_>, last: &Bat
 }
 
 fn refine_fix(context: &FixContext<'_>, fix: &mut String) {
+    // Other clients have no flush, or a framework hides it.
+    if context.software == Software::Librdkafka && context.may_advise_on_commits {
+        *fix = FIX_WITH_FLUSH.into();
+    }
     if context.input.is_some_and(|input| may_commit_on_timer(&context.evidence, input)) {
         context.add_manual_commits(fix);
     }
