@@ -129,6 +129,12 @@ pub fn is_input(path: &Path) -> bool {
     kind(&path.to_string_lossy()).is_some()
 }
 
+/// Returns the ecosystem of a file with source code.
+#[must_use]
+pub fn source_ecosystem(name: &str) -> Option<Ecosystem> {
+    if let Kind::Source(ecosystem) = kind(name)? { Some(ecosystem) } else { None }
+}
+
 /// Returns whether a file is source code, a script, a build file or a lock file.
 pub fn is_source_file(path: &Path) -> bool {
     let name = path.to_string_lossy();

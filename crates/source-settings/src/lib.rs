@@ -13,7 +13,7 @@ mod dependencies;
 mod evaluate;
 mod files;
 mod key;
-mod lexer;
+pub mod lexer;
 mod libraries;
 mod library;
 mod model;
@@ -27,7 +27,7 @@ mod tests;
 mod text;
 mod versions;
 
-pub use files::{Ecosystem, is_input, is_source_file};
+pub use files::{Ecosystem, is_input, is_source_file, source_ecosystem};
 pub use key::{Key, Role};
 pub use library::{Library, Preset};
 pub use model::{

@@ -42,7 +42,7 @@ pub struct TestArgs {
     pub debug: bool,
     /// Start the application, send one input of each kind, and show what each has caused. It
     /// injects no faults, and gives no verdict.
-    #[arg(long = "try", conflicts_with_all = ["kafka", "junit", "html", "record", "shard"])]
+    #[arg(long = "try", conflicts_with_all = ["kafka", "junit", "html", "lcov", "record", "shard"])]
     pub is_try: bool,
     /// Run against a real cluster, through a proxy that injects the faults. The test creates and
     /// deletes its topics and groups there, and stops if one of them exists.
@@ -61,6 +61,9 @@ pub struct TestArgs {
     /// Write an HTML page that follows an affected record, or shows what was tested.
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
+    /// Write which lines of the application have run, in the format of LCOV.
+    #[arg(long, value_name = "FILE")]
+    pub lcov: Option<PathBuf>,
     /// Save the trials without their secrets. `sim replay FILE` then prints the report without the
     /// application.
     #[arg(long, value_name = "FILE")]
@@ -308,7 +311,8 @@ pub fn command(args: &TestArgs, words: &[OsString]) -> Result<u8, CommandError> 
     let output =
         Output { json: args.json, junit: args.junit.as_deref(), html: args.html.as_deref() };
     let recording = FileKind::TestRecording.at_option(args.record.as_ref());
-    check_files(output.files().chain(recording), &input_files(file, &test))?;
+    let lcov = FileKind::Lcov.at_option(args.lcov.as_ref());
+    check_files(output.files().chain(recording).chain(lcov.clone()), &input_files(file, &test))?;
     if let Some(file) = file {
         warn(&format!("{} runs these commands:", file.display()));
         test.commands().iter().for_each(|command| warn(&format!("  {command}")));
@@ -348,7 +352,9 @@ pub fn command(args: &TestArgs, words: &[OsString]) -> Result<u8, CommandError> 
         outcome.show_classes();
     }
     let recorded = test.finish_recording(&outcome);
+    let lines_written = lcov.map(|file| file.write(&outcome.lcov())).transpose();
     let exit_code = output.write(report(test.name(), outcome, args.html.is_some()))?;
     recorded?;
+    lines_written?;
     Ok(if progress::is_interrupted() { progress::INTERRUPTED } else { exit_code })
 }

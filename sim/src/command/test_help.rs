@@ -78,8 +78,8 @@ const GROUPS: &[Group] = &[
     },
     Group {
         heading: "Describe its inputs",
-        options: "input value key header schema key-schema input-records input-file input-http \
-                  preload count",
+        options: "input value event-type key header schema key-schema input-records input-file \
+                  input-http preload count",
     },
     Group {
         heading: "Give it databases and APIs",
@@ -95,7 +95,7 @@ const GROUPS: &[Group] = &[
         options: "budget faults skip keep-going upgrade grace-period seed",
     },
     Group { heading: "Repeat a failure", options: "replay debug exact kafka" },
-    Group { heading: "Write reports", options: "verbose html json junit record" },
+    Group { heading: "Write reports", options: "verbose html json junit lcov record" },
     Group {
         heading: "Ignore what is not an output",
         options: "ignore-topic ignore-table ignore-field ignore-call ignore-file ignore-process \

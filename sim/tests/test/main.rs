@@ -24,6 +24,8 @@ mod init;
 mod isolation;
 mod kafka;
 #[cfg(target_os = "linux")]
+mod lines;
+#[cfg(target_os = "linux")]
 mod records;
 #[cfg(target_os = "linux")]
 mod secrets;

@@ -11,7 +11,7 @@ const SCENARIO: &str = "# A claim.\nphases.safety = \"1s\"\n";
 const FAILING: &str = include_str!("../../../scenarios/repros/truncate-to-hw.toml");
 
 /// Each option that names an output, with the earlier outputs in `RELEASED` that it replaces.
-const OPTIONS: [(&str, &[&str]); 16] = [
+const OPTIONS: [(&str, &[&str]); 17] = [
     ("sweep a.toml --seeds 0..1 --junit OUT", JUNIT),
     ("merge shard.json --junit OUT", JUNIT),
     ("check p.properties --seeds 1 --junit OUT", JUNIT),
@@ -22,6 +22,7 @@ const OPTIONS: [(&str, &[&str]); 16] = [
     ("replay served.rec --html OUT", PAGES),
     ("replay test.trials --html OUT", PAGES),
     ("test --input i --output o --html OUT -- false", PAGES),
+    ("test --input i --output o --lcov OUT -- false", &[]),
     ("check p.properties --seeds 1 --write OUT", &["outputs/check.toml"]),
     ("run a.toml --record OUT", &["outputs/run.toml"]),
     ("shrink failing.toml --budget 1s --record OUT", &["outputs/run.toml"]),
@@ -114,7 +115,7 @@ fn each_option_replaces_its_own_output_and_that_of_the_first_release() {
     let directory = project("own-kind");
     for (line, own) in OPTIONS {
         let line = line.replace("OUT", "out.toml");
-        write(&directory, "out.toml", released(own[0]));
+        write(&directory, "out.toml", own.first().map(|name| released(name)).unwrap_or_default());
         assert_replaces(&directory, &line, "out.toml");
         assert_replaces(&directory, &line, "out.toml");
     }

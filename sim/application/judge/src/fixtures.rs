@@ -480,6 +480,7 @@ pub fn plan_scope() -> Scope {
         skipped: Vec::new(),
         skips_long_faults: false,
         skips_chains: false,
+        event_types: Vec::new(),
         impossible: Vec::new(),
         shard: Shard::new(0, 1),
         seed: 1,

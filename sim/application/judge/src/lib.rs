@@ -49,6 +49,7 @@ pub mod instance;
 pub mod intent;
 pub mod invariant;
 pub mod inventory;
+pub mod lines;
 pub mod model;
 pub mod outcome;
 pub mod overwrites;

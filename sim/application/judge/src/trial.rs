@@ -13,6 +13,7 @@ use crate::clock::ClockUsage;
 use crate::fault::{Fault, Target};
 use crate::history::{History, Name};
 use crate::instance::Instance;
+use crate::lines::Lines;
 use crate::plan::Case;
 use crate::undecided::{ReasonId, UndecidedReason};
 
@@ -164,6 +165,9 @@ pub struct Observations {
     /// The instances that ran in an image and were stopped, in any trial.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub containers: BTreeMap<Name, StoppedContainer>,
+    /// For each process that has started its probes, in any trial. A recording does not have them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub lines: BTreeMap<String, Lines>,
 }
 
 /// What runs the code of a process. A later one often only starts an earlier one.
@@ -265,6 +269,11 @@ impl<H> Finished<H> {
 }
 
 impl Finished {
+    /// Returns the lines of all its processes.
+    pub fn lines(&self) -> Lines {
+        Lines::of_all(self.observations.lines.values())
+    }
+
     /// Returns the faults of all its rounds as they were planned, in the form of a replay file.
     pub fn planned_faults(&self) -> Vec<Fault> {
         join_rounds(self.rounds.iter().map(|round| &round.job.case.faults))

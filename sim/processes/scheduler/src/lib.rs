@@ -35,6 +35,9 @@ pub use fork_lock::ForkBlocker;
 pub use platform::{Controller, Running, controller, real_system_time, start};
 use serde::{Deserialize, Serialize};
 
+/// A Go program whose environment has this variable gets a log of its lines in that directory.
+pub const LINES_VARIABLE: &str = "SEEDLOG_LINES";
+
 /// With the programs and their files, this decides a run.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
@@ -52,6 +55,8 @@ pub struct Settings {
     pub copy_number: usize,
     /// A directory that should have the same path in every run. See [`Controller::fixed_path`].
     pub directory: Option<PathBuf>,
+    /// The directory below which the logs of [`LINES_VARIABLE`] may be, without a fixed path.
+    pub own_directory: Option<PathBuf>,
     /// A file that gets a line for each system call of a command.
     pub log: Option<PathBuf>,
 }

@@ -1,6 +1,6 @@
 //! Writes the test file for the next run, and the one for the user.
 
-use seedlog_runner::{ConnectionAttempt, Question};
+use seedlog_runner::{ConnectionAttempt, Discovery, Question};
 
 use super::Planner;
 use crate::draft::{Draft, ENV, HOSTS, Line, Table, key_text};
@@ -237,7 +237,22 @@ impl Planner<'_> {
                 ));
             }
         }
+        self.write_event_types(draft);
         self.declare_topics(draft, &working, outputs);
+    }
+
+    fn write_event_types(&self, draft: &mut Draft) {
+        let Discovery { event_types, untested_types, .. } = &self.result;
+        if !event_types.is_empty() {
+            let line = draft.test.set_list("event-type", event_types);
+            line.comment("The code has branches for these, and each had an output.");
+        }
+        if !untested_types.is_empty() {
+            draft.notes.push(format!(
+                "These types of events are not tested, because no input of theirs had an output: {}.",
+                untested_types.join(", ")
+            ));
+        }
     }
 
     /// Marks the line that the run has shown to be in the way, if there is one.

@@ -1,5 +1,8 @@
 //! Chooses the requests whose place in the application's code explains a cause.
 
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
 use seedlog::collections::CompactSort as _;
 use seedlog::ids::TopicName;
 use seedlog::time::Instant;
@@ -13,6 +16,9 @@ use crate::claim::Kind;
 use crate::history::{Batch, Commit, Destination, History, Logged, Partition, Submission};
 use crate::instance::Instance;
 use crate::verdict::Violation;
+
+/// How long a client may take to report a failure to the application.
+const HANDLER_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub enum RequestType {
@@ -346,6 +352,39 @@ impl Diagnosis {
     /// Returns whether an error that the application logs has the place that the fix is about.
     pub fn is_about_failed_request(&self) -> bool {
         subjects(self.cause).contains(&Subject::FailedWrite)
+    }
+
+    /// Returns whether the cause is a send that the application has not waited for.
+    pub const fn is_about_unawaited_send(&self) -> bool {
+        use Cause::*;
+        matches!(
+            self.cause,
+            CommitBeforeAck
+                | ResponseBeforeAck
+                | DoneBeforeAck
+                | PositionBeforeAck
+                | OutboxRemovedBeforeAck
+                | NoFlushAtShutdown
+        )
+    }
+
+    /// Returns the time in which an error handler may have dropped the affected input: from the
+    /// first fault until the commit of that input. Returns `None` if no handler explains the cause.
+    pub fn time_of_dropping(&self, history: &History) -> Option<RangeInclusive<Instant>> {
+        let input = self.input.filter(|input| *input < history.inputs().len())?;
+        let has_failed_write = writes_for(history, input).iter().any(|write| write.has_failed);
+        let is_possible = self.is_about_failed_request()
+            || matches!(self.cause, Cause::RegistryErrorSkipped | Cause::DroppedWithBadRecord)
+            || (self.cause == Cause::Unknown && has_failed_write);
+        let fault = history.events.iter().find(|event| event.fault().is_some())?;
+        // A fault is recorded a moment after it has fired, and one in the inputs may come later.
+        let start = history.inputs()[input].written.min(fault.at);
+        let records = history.inputs()[input].records.iter();
+        let commit = records.filter_map(|record| history.commit_past(record)).next_back();
+        // The callback of an asynchronous send may run after the commit.
+        let failures = history.batches_of(input).filter_map(|batch| Some(batch.failure()?.at));
+        let end = commit.map(|commit| failures.fold(commit.at, Instant::max) + HANDLER_DELAY);
+        is_possible.then(|| start..=end.unwrap_or(Instant::FAR))
     }
 
     /// Returns the requests that the fix is about, the most important first.

@@ -53,8 +53,21 @@ impl Fault {
     }
 
     /// Describes the fault as something that happened to an instance or a process.
-    #[expect(clippy::too_many_lines, reason = "it is a table")]
     pub fn describe(&self, name: &str) -> String {
+        let text = self.describe_action(name);
+        let input = match self.event_type.as_deref() {
+            None => return text,
+            Some(Fault::DEFAULT_TYPE) => "an input of the default type".into(),
+            Some(event_type) => format!("an input with {event_type}"),
+        };
+        match self.after_requests {
+            Some(passed) => format!("{text} (at request {} for {input})", passed.saturating_add(1)),
+            None => format!("{text} (for {input})"),
+        }
+    }
+
+    #[expect(clippy::too_many_lines, reason = "it is a table")]
+    fn describe_action(&self, name: &str) -> String {
         let api = self.request.name();
         let topic = self.topic.as_deref().unwrap_or_default();
         let target = if topic.is_empty() { String::new() } else { format!(" for {topic}") };

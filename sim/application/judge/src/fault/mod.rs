@@ -152,6 +152,10 @@ pub struct Fault {
     /// How late `hold` makes one message, or `slow` each response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub millis: Option<u64>,
+    /// A value of the option `event-type`, or `default` for the other inputs. The fault waits until
+    /// the application is idle, and then fires at a request for one such input.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub event_type: Option<String>,
 }
 
 /// The kind of request at which a fault fires.
@@ -252,6 +256,9 @@ pub enum When {
 }
 
 impl Fault {
+    /// The `event_type` of the inputs that have none.
+    pub const DEFAULT_TYPE: &str = "default";
+
     /// Returns whether it leaves the application or the cluster changed.
     pub fn affects_later_rounds(&self) -> bool {
         self.action.adds_instance()
@@ -285,6 +292,7 @@ impl Fault {
             overlaps_steps: false,
             error: None,
             millis: None,
+            event_type: None,
         }
     }
 

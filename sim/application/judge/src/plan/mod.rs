@@ -16,6 +16,7 @@ mod replay;
 mod requests;
 mod restarts;
 mod scope;
+mod sites;
 mod stores;
 mod templates;
 mod traffic;
@@ -36,6 +37,7 @@ pub use self::records::Obstacle;
 pub use self::recovery::Recovery;
 pub use self::replay::{at_corresponding_calls, in_transaction};
 pub use self::scope::{Scope, Shard};
+pub use self::sites::leads_to_request;
 pub use self::traffic::lookup_timeout;
 use self::traffic::{is_repeated_lookup, is_steady, provokes_known_hang, steady_since};
 use crate::baseline::Baseline;
@@ -115,6 +117,9 @@ impl Plan {
         let repeats = ranked.iter_mut().filter(|entry| planner.repeats_output(&entry.case));
         repeats.for_each(Ranked::make_optional);
         planner.postpone_common_failures(&mut ranked);
+        // These come first, because their failures repeat with any seed.
+        let aimed = Vec::from_iter(ranked.iter().flat_map(|entry| planner.at_each_site(entry)));
+        ranked.splice(..0, aimed);
         plan.cases = order::sort(ranked);
         let faults = plan.cases.iter().flat_map(|case| &case.faults);
         let scalings = faults.filter(|fault| fault.action == ScaleOutAndIn);
@@ -168,6 +173,37 @@ impl Plan {
         self.singles.extend(cases.iter().map(|case| case.faults[0].clone()));
         cases.retain(|case| self.allows(case));
         cases
+    }
+
+    /// Returns a case again with each of a few further faults: its last one once more, a kill, a
+    /// SIGTERM and a failed send.
+    pub fn extensions(&self, case: &Case) -> Vec<Case> {
+        let Some(last) = case.faults.iter().rfind(|fault| !fault.is_optional()) else {
+            return Vec::new();
+        };
+        // No request may follow the last inputs, and a long case is too costly to repeat.
+        if self.scope.skips_chains || case.position != Position::Middle || case.is_long() {
+            return Vec::new();
+        }
+        let first_single = |action| {
+            self.singles.iter().find(|fault| {
+                let is_in_middle = fault.after_inputs > 1 && !fault.last && !fault.awaits_lookup();
+                fault.action == action && fault.process == last.process && is_in_middle
+            })
+        };
+        let repetition = Some(last).filter(|last| !last.request.is_none());
+        let others = [Kill, Terminate, ServerError].into_iter().filter_map(first_single);
+        let cases = repetition.into_iter().chain(others).map(|next| {
+            let mut faults = case.faults.clone();
+            faults.retain(|fault| !fault.is_optional());
+            faults.push(Fault {
+                after_inputs: last.after_inputs,
+                event_type: None,
+                ..next.clone()
+            });
+            Case::optional(faults)
+        });
+        cases.filter(|case| self.allows(case)).collect()
     }
 
     /// Returns the cases for a topic that the application wrote only after some faults, such as a

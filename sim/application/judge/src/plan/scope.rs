@@ -39,6 +39,8 @@ pub struct Scope {
     pub skips_chains: bool,
     /// The faults that the cluster rules out. The caller reports them.
     pub impossible: Vec<Action>,
+    /// The type of each input of a pass. It is empty if no fault can wait for one input.
+    pub event_types: Vec<String>,
     pub shard: Shard,
     pub seed: u64,
 }

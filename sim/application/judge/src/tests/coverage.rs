@@ -3,6 +3,7 @@
 use seedlog::message::Api;
 
 use crate::coverage::{Coverage, Status};
+use crate::fault::Action;
 use crate::fixtures::Sent::Written;
 use crate::fixtures::*;
 use crate::plan::Plan;
@@ -50,4 +51,18 @@ fn a_dead_letter_topic_gets_faults_once_it_is_written() {
     let fault = added.faults.last().unwrap();
     assert_eq!((fault.request, fault.topic.as_deref()), (Api::Produce.into(), Some("dead")));
     assert!(added.is_essential);
+}
+
+#[test]
+fn a_round_that_has_run_a_new_error_branch_is_extended_before_other_optional_cases() {
+    let mut coverage = Coverage::new(Plan::new(&copier(), &plan_scope()));
+    let is_failed_send = |job: &Job| job.case.faults[0].action == Action::ServerError;
+    let job = std::iter::from_fn(|| coverage.take(None)).find(is_failed_send).unwrap();
+    let trial = correct().finish(job.clone());
+    coverage.extend_round(&trial.rounds[0]);
+    let planned = coverage.entries.len();
+    coverage.extend_round(&trial.rounds[0]);
+    assert_eq!(coverage.entries.len(), planned);
+    let next = std::iter::from_fn(|| coverage.take(None)).find(|job| !job.case.is_essential);
+    assert_eq!(next.unwrap().case.faults, [&job.case.faults[..], &job.case.faults].concat());
 }

@@ -418,3 +418,19 @@ fn only_a_process_with_commits_counts_as_committing() {
     assert!(copier().commits("app"));
     assert!(!copier().commits("other") && !producer().commits("app"));
 }
+
+#[test]
+fn each_type_of_event_gets_its_own_failed_send() {
+    let aimed = |types: &[&str]| {
+        let baseline = copier();
+        let event_types = types.iter().cycle().take(baseline.count()).map(|it| (*it).into());
+        let plan =
+            Plan::new(&baseline, &Scope { event_types: event_types.collect(), ..plan_scope() });
+        let essential = plan.cases.into_iter().filter(|case| case.is_essential);
+        let faults = essential.flat_map(|case| case.faults);
+        let sends = faults.filter(|fault| fault.action == ServerError && !fault.last);
+        Vec::from_iter(sends.filter_map(|fault| fault.event_type))
+    };
+    assert_eq!(aimed(&["default", "type=refund"]), ["default", "type=refund"]);
+    assert!(aimed(&["default"]).is_empty());
+}

@@ -2,43 +2,36 @@
 //!
 //! `sources` finds the files that a line mentions in the user's project.
 //! `logged` picks the lines for one input. `threads` reads the thread dump of a hang, and `sender`
-//! one that was taken at a request. A place always comes from what the application has printed.
+//! one that was taken at a request. `program` finds the source for the lines that the probes have
+//! recorded, and `lines` the places that those show.
 
+mod lines;
 mod logged;
+mod program;
 mod sender;
 mod sources;
 #[cfg(test)]
 mod tests;
 mod threads;
 
-use std::fmt::{self, Display, Formatter};
-
 use seedlog_judge::trial::Finished;
+pub use seedlog_lines::Place;
 use serde::{Deserialize, Serialize};
 
+pub use self::lines::{InvolvedLine, Part, involved_lines};
 pub use self::logged::{Logged, TrialLog};
+pub use self::program::Listing;
 pub use self::sender::{Origin, Sender};
 pub use self::sources::{Excerpt, Sources};
 pub use self::threads::{Threads, starts_stack};
 use crate::logged_error::frames;
 
-/// A line of the user's project. Its path starts at the root of the repository.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
-pub struct Place {
-    pub file: String,
-    pub line: u32,
-}
-
-impl Display for Place {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.file, self.line)
-    }
-}
-
 /// What is known about the code of a finding, besides its log.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Code {
     pub senders: Vec<Sender>,
+    #[serde(default)]
+    pub lines: Vec<InvolvedLine>,
     pub excerpts: Vec<Excerpt>,
 }
 

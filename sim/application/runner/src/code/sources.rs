@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock};
 
 use seedlog::collections::CollectTree as _;
 use seedlog_image::Image;
 use seedlog_judge::trial::Note;
 use serde::{Deserialize, Serialize};
 
+use super::program::Cache;
 use super::{Place, frames};
 use crate::secrets::{Secrets, SourceCode};
 
@@ -34,6 +35,11 @@ fn may_have_own_files(directory: &str) -> bool {
 /// Returns whether a character can change how a terminal or a page shows other text.
 fn is_invisible(character: char) -> bool {
     character.is_control() || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+pub(super) fn displayed(line: String, secrets: &Secrets) -> String {
+    let line = secrets.redact(line).shortened(MAX_LINE_BYTES);
+    line.trim_end().replace('\t', "    ").replace(is_invisible, "?")
 }
 
 /// The lines of source around a place.
@@ -65,11 +71,12 @@ fn statement_length(lines: &[String]) -> usize {
 
 /// The repository of an application, or else its working directory.
 pub struct Sources {
-    root: PathBuf,
+    pub(super) root: PathBuf,
     /// The path from the root to the application's working directory.
-    application: PathBuf,
-    /// The paths from the root. They are listed when a log first has only the end of one.
+    pub(super) application: PathBuf,
+    /// The paths from the root. They are listed at their first use.
     files: OnceLock<Vec<PathBuf>>,
+    pub(super) cache: Mutex<Cache>,
 }
 
 impl Sources {
@@ -78,34 +85,49 @@ impl Sources {
         let root = directory.ancestors().find(|parent| parent.join(".git").exists());
         let root = root.unwrap_or(&directory);
         let application = directory.strip_prefix(root).unwrap_or(&directory).into();
-        Sources { root: root.into(), application, files: OnceLock::new() }
+        Sources { root: root.into(), application, files: OnceLock::new(), cache: Mutex::default() }
     }
 
-    /// Returns the lines around a place, without their secrets and control characters.
-    pub fn excerpt(&self, place: &Place, secrets: &Secrets) -> Option<Excerpt> {
-        let path = self.root.join(&place.file).canonicalize().ok()?;
+    pub(super) fn files(&self) -> &[PathBuf] {
+        self.files.get_or_init(|| self.list())
+    }
+
+    /// Returns the text of a file, unless a link leads out of the project.
+    pub(super) fn read(&self, file: &Path) -> Option<String> {
+        let path = self.root.join(file).canonicalize().ok()?;
         let size = fs::metadata(&path).ok().filter(fs::Metadata::is_file)?.len();
         if !path.starts_with(&self.root) || size > MAX_FILE_BYTES {
             return None;
         }
         let bytes = fs::read(path).ok()?;
-        let text = seedlog_text::decode_lossy(&bytes).replace("\r\n", "\n").replace('\r', "\n");
-        let first_line = place.line.saturating_sub(CONTEXT_LINES).max(1);
-        // A string may start long before the excerpt.
-        let lines = text.lines();
-        let lines = (1..=place.line.saturating_add(CONTEXT_LINES)).zip(lines);
+        Some(seedlog_text::decode_lossy(&bytes).replace("\r\n", "\n").replace('\r', "\n"))
+    }
+
+    /// Returns the lines of a file from the first, because a string may start long before another.
+    pub(super) fn lines_without_secrets(
+        &self,
+        file: &Path,
+        last: u32,
+        secrets: &Secrets,
+    ) -> Option<Vec<String>> {
+        let text = self.read(file)?;
+        let lines = (1..=last).zip(text.lines());
         let lines = lines
             .flat_map(|(_, line)| [&line[..line.floor_char_boundary(MAX_EXAMINED_BYTES)], "\n"]);
         let SourceCode(source) = secrets.redact(SourceCode(lines.collect())).into_inner();
-        let lines = source.lines().skip(usize::try_from(first_line - 1).ok()?);
-        let lines = Vec::from_iter(lines.map(String::from));
+        Some(source.lines().map(String::from).collect())
+    }
+
+    /// Returns the lines around a place, without their secrets and control characters.
+    pub fn excerpt(&self, place: &Place, secrets: &Secrets) -> Option<Excerpt> {
+        let first_line = place.line.saturating_sub(CONTEXT_LINES).max(1);
+        let last_line = place.line.saturating_add(CONTEXT_LINES);
+        let lines = self.lines_without_secrets(Path::new(&place.file), last_line, secrets)?;
+        let lines = Vec::from_iter(lines.into_iter().skip(usize::try_from(first_line - 1).ok()?));
         let start = usize::try_from(place.line.checked_sub(first_line)?).ok()?;
         let rest = lines.get(start..).filter(|rest| !rest.is_empty())?;
         let statement = start..start + statement_length(rest);
-        let lines = lines.into_iter().map(|line| {
-            let line = secrets.redact(line).shortened(MAX_LINE_BYTES);
-            line.trim_end().replace('\t', "    ").replace(is_invisible, "?")
-        });
+        let lines = lines.into_iter().map(|line| displayed(line, secrets));
         Some(Excerpt { place: place.clone(), first_line, lines: lines.collect(), statement })
     }
 
@@ -127,7 +149,7 @@ impl Sources {
         files
     }
 
-    fn resolve(&self, mentioned: &Path) -> Option<PathBuf> {
+    pub(super) fn resolve(&self, mentioned: &Path) -> Option<PathBuf> {
         if mentioned.is_absolute() {
             let path = mentioned.canonicalize().ok()?.strip_prefix(&self.root).ok()?.to_owned();
             let is_own =
@@ -141,8 +163,8 @@ impl Sources {
         self.only_file(end).or_else(|| self.only_file(Path::new(&kotlin?)))
     }
 
-    fn only_file(&self, end: &Path) -> Option<PathBuf> {
-        let files = self.files.get_or_init(|| self.list());
+    pub(super) fn only_file(&self, end: &Path) -> Option<PathBuf> {
+        let files = self.files();
         let mut matching = Vec::from_iter(files.iter().filter(|file| file.ends_with(end)));
         if matching.len() > 1 {
             // Another service of the repository may have a file with the same name.
@@ -152,8 +174,8 @@ impl Sources {
     }
 
     /// Returns the only file of the project with the name and the content of one in an image.
-    fn original_of(&self, copy: &Path) -> Option<PathBuf> {
-        let files = self.files.get_or_init(|| self.list());
+    pub(super) fn original_of(&self, copy: &Path) -> Option<PathBuf> {
+        let files = self.files();
         let content = fs::read(copy).ok()?;
         let mut matching = files.iter().filter(|file| {
             file.file_name() == copy.file_name()

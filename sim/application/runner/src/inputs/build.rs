@@ -17,7 +17,9 @@ use super::pattern::{Builder, Pattern};
 use super::steps::StepLoader;
 use super::template::{KEYS, Template, Values, unknown_placeholder};
 use super::tokens::{Finder, MAX_TOKENS};
-use super::{DAY, Input, Inputs, JUMP, MAX_COUNT, MAX_SIZE, Stream, TopicLimits, source, to_i64};
+use super::{
+    DAY, Input, Inputs, JUMP, MAX_COUNT, MAX_SIZE, Stream, TopicLimits, Variant, source, to_i64,
+};
 use crate::claim::Kind;
 use crate::process::Workspace;
 use crate::spec::{Preload, Test, Topic, Transport};
@@ -70,6 +72,7 @@ fn preload(test: &Test, preload: &Preload, codecs: &Codecs) -> Result<Stream, In
     Ok(Stream {
         topic: preload.topic.clone(),
         patterns,
+        variants: Vec::new(),
         key_positions: Vec::new(),
         span: 0,
         step: None,
@@ -77,7 +80,7 @@ fn preload(test: &Test, preload: &Preload, codecs: &Codecs) -> Result<Stream, In
 }
 
 /// Numbers the keys of a topic, so that few keys can fill all partitions.
-fn key_positions(stream: &Stream, count: usize) -> Vec<i32> {
+pub(super) fn key_positions(stream: &Stream, count: usize) -> Vec<i32> {
     let mut of_key = BTreeMap::new();
     let position = |index| {
         let values = Values { number: index, index, ..Values::default() };
@@ -149,7 +152,8 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
         let span = (times().max().unwrap_or(0) - times().min().unwrap_or(0)).saturating_add(1);
         let topic = test.inputs.iter().find(|topic| topic.name == *name).cloned();
         let topic = topic.unwrap_or(Topic { name: name.clone(), partitions: CONNECTIONS });
-        streams.push(Stream { topic, patterns, key_positions: Vec::new(), span, step: None });
+        let (variants, key_positions) = Default::default();
+        streams.push(Stream { topic, patterns, variants, key_positions, span, step: None });
     }
     let kinds = streams.iter().map(|stream| stream.patterns.len()).fold(1, usize::max);
     let given = if test.sends_one_of_each { Some(kinds.min(MAX_KINDS)) } else { spec.count };
@@ -190,12 +194,30 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
         control: None,
         can_add_partitions: can_add_partitions(test),
         limits: topic_limits(test)?,
+        variants: Vec::new(),
         warnings,
     };
     inputs.check(test)?;
+    if !spec.event_type.is_empty() {
+        inputs = inputs.with_variants(&given_variants(test, &topics)?, inputs.count, test)?;
+    }
     // The commands have registered the schemas of their first records.
     inputs.registry = generators.registry().unwrap_or(inputs.registry);
     Ok(inputs)
+}
+
+fn given_variants(test: &Test, topics: &[TopicName]) -> Result<Vec<Variant>, InputError> {
+    let parse = |text: &String| match text.parse()? {
+        _ if test.has_steps() => Err(InputError::EventTypeWithSteps),
+        // The discovery of topics starts without any.
+        Variant { topic: Some(topic), .. }
+            if !topics.is_empty() && !topics.contains(&topic) && !test.spec.lacks_inputs() =>
+        {
+            Err(InputError::EventTypeTopic { topic: topic.to_string() })
+        }
+        variant => Ok(variant),
+    };
+    test.spec.event_type.iter().map(parse).collect()
 }
 
 /// The topics of a join must keep their numbers of partitions. For HTTP, they are connections.
@@ -266,11 +288,12 @@ impl Inputs {
                 patterns[0].value = Some(value);
             }
         }
+        streams.iter_mut().try_for_each(|stream| stream.set_variants(&self.variants)).ok()?;
         is_changed.then(|| Inputs { streams: streams.into(), ..self.clone() })
     }
 
     /// Encodes each of the user's records once, and sets the capacity and the finder.
-    fn check(&mut self, test: &Test) -> Result<(), InputError> {
+    pub(super) fn check(&mut self, test: &Test) -> Result<(), InputError> {
         let mut size = 1;
         for number in 0..self.count {
             let location = &self.stream(number).pattern(&self.values(number)).location;

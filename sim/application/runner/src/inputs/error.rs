@@ -47,6 +47,14 @@ pub enum InputError {
     Count { max_count: usize, count: usize },
     #[error("the header {name:?} has a character that HTTP does not allow; remove it")]
     HttpHeader { name: String },
+    #[error("event-type: expected [TOPIC:]FIELD=VALUE, such as type=refund")]
+    EventTypeSyntax,
+    #[error("event-type: {topic} is not an input topic")]
+    EventTypeTopic { topic: String },
+    #[error("that field has the token; name the one with the type of the event")]
+    EventTypeHasToken,
+    #[error("event-type does not apply to steps; add a step for each type")]
+    EventTypeWithSteps,
     #[error("a schema needs valid JSON: {source}")]
     NotJson { source: serde_json::Error },
     #[error("does not match the schema: {reason}")]

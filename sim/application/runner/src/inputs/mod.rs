@@ -3,7 +3,8 @@
 //! `source` reads lines, which may each be a `sample`. `pattern` makes a `template` for each part
 //! of a record, and a `codec` encodes it. `build` checks all that before the first trial. `decode`
 //! reads outputs. The result is a `record`, from which a `bad` one can be derived. `steps` also
-//! `bind` the values of an entity, or ask the user's `generator` for a record.
+//! `bind` the values of an entity, or ask the user's `generator` for a record. `variants` have
+//! another value in one field.
 
 mod bad;
 mod bind;
@@ -21,6 +22,7 @@ mod steps;
 mod template;
 #[cfg(test)]
 mod tests;
+mod variants;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -41,12 +43,14 @@ pub use self::decode::{Decoder, add_column};
 pub use self::error::InputError;
 pub use self::generator::generate;
 use self::pattern::Pattern;
+pub use self::pattern::default_value_with;
 pub use self::record::{BatchFormat, Input, RecordKind, TopicLimits};
 pub use self::steps::StepId;
 use self::steps::StepTemplates;
 use self::template::{Template, Values};
 use self::tokens::MAX_TOKENS;
 pub use self::tokens::{COMMON_PREFIX_TOKENS, Finder, entity_number, token, uuid};
+pub use self::variants::Variant;
 pub use crate::fault::{Defect, MAX_PADDED_BYTES};
 use crate::history::{Control, Partition};
 use crate::secrets::Secret;
@@ -67,6 +71,7 @@ const JUMP: i64 = 2 * DAY;
 pub struct Stream {
     topic: Topic,
     patterns: Vec<Pattern>,
+    variants: Vec<(Variant, Pattern)>,
     /// For each index, the position of its key among the distinct keys, which get the partitions in
     /// turn. Without it, the hash of the key decides, as in a Java client.
     key_positions: Vec<i32>,
@@ -105,6 +110,7 @@ pub struct Inputs {
     /// Whether a trial may begin with more partitions.
     pub can_add_partitions: bool,
     pub limits: TopicLimits,
+    pub variants: Vec<Variant>,
     pub warnings: Vec<String>,
 }
 
@@ -114,7 +120,8 @@ fn to_i64(number: usize) -> i64 {
 
 impl Stream {
     fn pattern(&self, values: &Values) -> &Pattern {
-        &self.patterns[values.index % self.patterns.len()]
+        let kind = self.kind_of(values.index);
+        self.patterns.get(kind).unwrap_or_else(|| &self.variants[kind - self.patterns.len()].1)
     }
 }
 

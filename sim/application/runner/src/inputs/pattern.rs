@@ -1,6 +1,7 @@
 //! Turns the options and the lines of one topic into records with a place for their token.
 
 use seedlog::ids::TopicName;
+use seedlog_lines::Field;
 use seedlog_schemas::IdKind;
 
 use super::Header;
@@ -16,6 +17,13 @@ use crate::spec::Format;
 const DEFAULT_KEY: &str = "key-{key}";
 const GENERATED: &str = "the generated value, which --value would replace";
 const DEFAULT_VALUE: &str = r#"{"id":"{token}","amount":{index}}"#;
+
+/// Returns the default value with a further field.
+pub fn default_value_with(Field { path, value }: &Field) -> Option<String> {
+    let [name, value] = [path, value].map(|text| serde_json::Value::from(text.as_str()));
+    let members = DEFAULT_VALUE.strip_suffix('}').filter(|it| !it.contains(&name.to_string()))?;
+    (!names_secret(path)).then(|| format!("{members},{name}:{value}}}"))
+}
 
 /// An input without its token.
 #[derive(Clone, Debug, Default)]

@@ -267,6 +267,7 @@ impl StepLoader<'_, '_> {
                 let stream = Stream {
                     topic: topic.unwrap_or(Topic { name: step.origin.clone(), partitions: 1 }),
                     patterns: vec![templates.pattern.clone()],
+                    variants: Vec::new(),
                     key_positions: Vec::new(),
                     span: 0,
                     step: Some(templates.clone()),

@@ -9,6 +9,7 @@ use seedlog::ids::TopicName;
 use strum::{EnumString, VariantNames};
 
 use super::error::{InputError, PlaceholderError};
+use super::json::{FieldSpan, find_field};
 use super::to_i64;
 use super::tokens::{token_number, uuid};
 
@@ -208,6 +209,45 @@ impl Template {
             before.extend(text.as_bytes());
         }
         Ok(Template(parts))
+    }
+
+    /// Returns its text with one digit for each placeholder, so that a template of JSON gives JSON.
+    pub fn masked(&self, digit: char) -> Option<String> {
+        let digit = digit.to_string();
+        let texts = self.0.iter().map(|part| match part {
+            Part::Literal(_) => part.as_text(),
+            Part::Variable { .. } => Some(&*digit),
+        });
+        texts.collect()
+    }
+
+    /// Returns the parts in a range of its masked text.
+    fn slice(&self, range: Range<usize>) -> Template {
+        let mut end = 0;
+        let parts = self.0.iter().filter_map(|part| {
+            let start = end;
+            let Part::Literal(bytes) = part else {
+                end += 1;
+                return range.contains(&start).then(|| part.clone());
+            };
+            end += bytes.len();
+            let [from, to] = [range.start, range.end].map(|at| at.clamp(start, end) - start);
+            Some(Part::Literal(bytes[from..to].into()))
+        });
+        Template(parts.collect())
+    }
+
+    /// Returns a template of a JSON object with another value in a field, which may be new.
+    pub fn with_field(&self, path: &str, value: &str) -> Result<Template, InputError> {
+        let text = self.masked('1').ok_or(InputError::NotAnObject)?;
+        let FieldSpan { replaced, before, after } = find_field(&text, path)?;
+        let quoted = serde_json::Value::from(value).to_string();
+        let middle = Template::literal([&before, &quoted[1..quoted.len() - 1], &after].concat());
+        Ok(Template::concat([
+            self.slice(0..replaced.start),
+            middle,
+            self.slice(replaced.end..text.len()),
+        ]))
     }
 
     pub fn has_event_time(&self) -> bool {

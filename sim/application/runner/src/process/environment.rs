@@ -281,7 +281,7 @@ impl Parameters {
 }
 
 /// Quotes a path for `JAVA_TOOL_OPTIONS`.
-fn java_path(path: &Path) -> String {
+pub(super) fn java_path(path: &Path) -> String {
     let path = path.display().to_string();
     if path.contains(|it: char| it.is_whitespace() || it == '"' || it == '\'') {
         return format!("\"{}\"", path.replace('"', "\"'\"'\""));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use seedlog_isolation::{FileRules, Files};
 use seedlog_scheduler::controller;
 
-use super::{ProcessError, Workspace};
+use super::{PROBE_DIRECTORY, ProcessError, Workspace};
 use crate::history::RefusedWrite;
 use crate::spec::{Isolation, Test};
 
@@ -27,10 +27,14 @@ fn is_optional_cache(file: &Path) -> bool {
     file.ends_with(".npm") || OPTIONAL_CACHES.iter().any(|part| text.contains(part))
 }
 
-/// Returns whether a file belongs to the system or to a runtime.
+/// Returns whether a file belongs to the system, to a runtime or to the probes.
 pub fn is_internal_file(file: &Path) -> bool {
     let is_virtual = ["/proc", "/sys", "/dev"].iter().any(|root| file.starts_with(root));
-    (is_virtual && !file.starts_with("/dev/shm")) || !file.is_absolute() || is_optional_cache(file)
+    let is_of_probes = file.iter().any(|name| name == PROBE_DIRECTORY);
+    (is_virtual && !file.starts_with("/dev/shm"))
+        || !file.is_absolute()
+        || is_optional_cache(file)
+        || is_of_probes
 }
 
 /// Describes a change that was refused, unless its program is known to do without it.

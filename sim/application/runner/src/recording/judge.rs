@@ -174,6 +174,7 @@ impl Judge<'_> {
             fallback: search.fallback,
             times: search.times,
             topics: search.topics,
+            reached: search.reached,
             ..Results::default()
         };
         results.coverage.omitted = search.omitted;

@@ -10,7 +10,7 @@ use crate::conclusion::Undecided;
 use crate::coverage::{Entry, Example};
 use crate::diagnosis::Cause;
 use crate::fault::Fault;
-use crate::results::{BaselineSource, Finding, Reruns, Results, Settings, Times, Topics};
+use crate::results::{BaselineSource, Finding, Reached, Reruns, Results, Settings, Times, Topics};
 use crate::scope::Scope;
 use crate::spec::Test;
 use crate::undecided::UndecidedReason;
@@ -110,6 +110,8 @@ pub struct SearchRecord {
     pub fallback: Option<String>,
     pub times: Times,
     pub topics: Option<Topics>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reached: Option<Reached>,
 }
 
 const fn is_zero(count: &usize) -> bool {
@@ -140,6 +142,7 @@ impl SearchRecord {
             fallback: results.fallback.clone(),
             times: results.times.clone(),
             topics: results.topics.clone(),
+            reached: results.reached.clone(),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 
 use super::Row;
-use crate::code::{Excerpt, Logged, Origin, Place, Sender, TrialLog};
+use crate::code::{Excerpt, InvolvedLine, Logged, Origin, Part, Place, Sender, TrialLog};
 use crate::diagnosis::{Fact, RequestType, SentRequest, insert_logged};
 use crate::results::Finding;
 use crate::secrets::{Redact, Secrets};
@@ -49,6 +49,15 @@ impl Lead {
             request: None,
             stack: Vec::new(),
         }
+    }
+
+    fn of_line(InvolvedLine { place, part }: &InvolvedLine, finding: &Finding) -> Lead {
+        let what = match part {
+            Part::Handler => " handles the error, and ran only with the fault".into(),
+            Part::Send(topic) => format!(" sends to {topic}"),
+            Part::Commit => " lets the offset be committed".into(),
+        };
+        Lead::at(place, &what, finding)
     }
 
     fn of_sender(Sender { request, origin, stack }: &Sender, finding: &Finding) -> Lead {
@@ -116,7 +125,7 @@ impl Redact for Lead {
 
 pub struct CodeReport {
     pub timeline: Vec<Fact>,
-    /// A logged error or a blocked thread comes before the senders of requests.
+    /// An error handler, a logged error or a blocked thread comes before the senders of requests.
     pub leads: Vec<Lead>,
     pub rows: Vec<Row>,
     /// The stacks of those senders, for the log.
@@ -148,6 +157,12 @@ impl CodeReport {
                 process: format!("{} in a rerun", request.by).into(),
                 message: line.clone(),
             }));
+        }
+        for line in &code.lines {
+            let is_known = leads.iter().any(|lead| lead.place.as_ref() == Some(&line.place));
+            // The handler is the line to change.
+            let position = if line.part == Part::Handler { 0 } else { leads.len() };
+            leads.splice(position..position, (!is_known).then(|| Lead::of_line(line, finding)));
         }
         let mut rows = Vec::from_iter(leads.iter().map(Lead::row));
         if threads.places.iter().any(|other| Some(other) != place.as_ref()) {

@@ -13,6 +13,7 @@ mod json;
 mod network;
 mod page;
 mod race;
+mod reached;
 mod rows;
 mod search_json;
 mod shards;
@@ -25,6 +26,8 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use seedlog::collections::CompactSort as _;
+use seedlog_judge::lines::Lines;
+use seedlog_lines::Reach;
 use seedlog_run::delivery::counted;
 use seedlog_run::run::{Verdict, shell_word};
 use seedlog_serve::{Session, recording};
@@ -32,6 +35,7 @@ use serde_json::{Map, Value};
 
 use crate::baseline::Baseline;
 use crate::claim::Kind;
+use crate::code::Listing;
 use crate::conclusion::{Pass, Undecided};
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::{Culprit, Diagnosis, Fact, KnownIssue, framework_name, outline};
@@ -81,19 +85,24 @@ struct Totals {
     json: Map<String, Value>,
     grid: Value,
     classes: ClassTable,
+    lines: Lines,
+    listings: Vec<Listing>,
 }
 
 impl Totals {
     fn new(test: &Settings, results: &Results, time: Duration) -> Totals {
         let classes = ClassTable::new(test, results);
         let json = search_json::to_map(test, results, &classes, time);
-        Totals { json, grid: page::grid(results), classes }
+        let (lines, listings) = (results.lines.clone(), results.listings.clone());
+        Totals { json, grid: page::grid(results), classes, lines, listings }
     }
 }
 
 /// The rows of a result, in the order of its text.
 #[derive(Default)]
 pub struct Rows {
+    /// What a pass has reached in the code.
+    reached: Vec<Row>,
     /// The cause and the fix, which come before the timeline.
     diagnosis: Vec<Row>,
     /// Further facts and hints about the trial.
@@ -112,8 +121,8 @@ impl Rows {
 
 impl Redact for Rows {
     fn hide(&mut self, secrets: &Secrets) {
-        let Rows { diagnosis, advice, next_steps, search } = self;
-        for (_, text) in [diagnosis, advice, next_steps, search].into_iter().flatten() {
+        let Rows { reached, diagnosis, advice, next_steps, search } = self;
+        for (_, text) in [reached, diagnosis, advice, next_steps, search].into_iter().flatten() {
             text.hide(secrets);
         }
     }
@@ -410,6 +419,7 @@ impl Outcome {
                 format!("the input has another output; if that is right, add {line} to [test]");
             outcome.rows.advice.push(("hint", hint));
         }
+        outcome.add_reached(&results);
         if findings.is_empty() {
             outcome.rows.advice.extend(health::rows(&results));
         }
@@ -445,6 +455,23 @@ impl Outcome {
                 Some(recording::replay(path, true).map_err(UnreadableCluster)?.session);
         }
         Ok(outcome)
+    }
+
+    /// A pass says in its first lines how much of the code it is about.
+    fn add_reached(&mut self, results: &Results) {
+        let Some(reached) = results.reached.as_ref().filter(|_| results.has_plan) else { return };
+        if self.verdict == Verdict::Held {
+            self.rows.reached = reached::code_rows(reached, results.clock);
+            self.rows.reached.extend(reached::type_rows(reached));
+        } else {
+            self.rows.search.extend(reached::type_rows(reached));
+        }
+    }
+
+    /// Returns the lines that the trials have run, in the format of LCOV.
+    #[must_use]
+    pub fn lcov(&self) -> String {
+        Reach::lcov(&self.totals.lines)
     }
 
     fn may_be_other_outcome(&self) -> bool {
@@ -504,7 +531,7 @@ impl Outcome {
     /// Returns the verdict, the timeline and the rows of its trial.
     fn trial_text(&self) -> String {
         let mut text = format!("{}: {}\n", self.label, self.summary);
-        let Rows { diagnosis, advice, next_steps, .. } = &self.rows;
+        let Rows { reached, diagnosis, advice, next_steps, .. } = &self.rows;
         let separator = if diagnosis.is_empty() { "" } else { "\n" };
         text += &rows_text(diagnosis);
         text += separator;
@@ -512,7 +539,7 @@ impl Outcome {
             let _ = writeln!(text, "  {number}. {}", note.message);
         }
         text += if self.steps.is_empty() { "" } else { separator };
-        text + &rows_text(&[&advice[..], next_steps].concat())
+        text + &rows_text(&[&reached[..], advice, next_steps].concat())
     }
 
     /// Adds the table of classes to the text of a search that has stopped at its first bug.

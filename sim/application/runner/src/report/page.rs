@@ -181,6 +181,7 @@ impl Outcome {
             "name": name, "verdict": self.verdict.name(), "summary": self.summary,
             "rows": rows(&self.rows.search), "grid": self.totals.grid,
             "classes": self.totals.classes.cells(), "cluster": cluster,
+            "reached": rows(&self.rows.reached), "listings": self.totals.listings,
             "trials": shown.map(Outcome::trial_data).collect::<Value>(),
         })
     }

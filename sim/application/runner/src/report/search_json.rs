@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::classes::{ClassJson, ClassTable};
 use super::shards::PlanResult;
-use super::{clock, network, rows, stores, writes};
+use super::{clock, network, reached, rows, stores, writes};
 use crate::claim::Kind;
 use crate::clock::ClockKind;
 use crate::coverage::Coverage;
@@ -39,6 +39,8 @@ struct SearchJson<'a> {
     clock: ClockJson<'a>,
     kafka: Option<&'a str>,
     classes: Vec<ClassJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reached: Option<reached::ReachedJson<'a>>,
     plan: PlanResult,
 }
 
@@ -174,6 +176,7 @@ pub fn to_map(
         clock: clock_usage(test, results),
         kafka: test.kafka.as_deref(),
         classes: classes.json(),
+        reached: results.reached.as_ref().map(reached::json),
         plan: PlanResult::new(test, results, classes),
     };
     let Ok(Value::Object(map)) = serde_json::to_value(json) else {

@@ -6,6 +6,7 @@ mod accept;
 mod accounting;
 mod health;
 mod measure;
+mod reached;
 mod settings;
 mod suspect;
 mod times;
@@ -14,6 +15,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use seedlog_judge::lines::Lines;
 use seedlog_judge::trial::Runtime;
 use serde::{Deserialize, Serialize};
 
@@ -22,12 +24,13 @@ pub use self::accept::{failed_call, is_acceptable};
 pub use self::accounting::{Accounting, JudgedTrial};
 use self::health::Health;
 pub use self::measure::{Measurement, measure};
+pub use self::reached::{Reached, Untested};
 pub use self::settings::Settings;
 pub use self::suspect::Suspect;
 pub use self::times::Times;
 use crate::baseline::Baseline;
 use crate::clock::ClockKind;
-use crate::code::{Code, Threads};
+use crate::code::{Code, Listing, Threads};
 use crate::conclusion::{NoPass, Pass, Required, TestRecord, Undecided};
 use crate::coverage::{Coverage, Example};
 use crate::diagnosis::Diagnosis;
@@ -157,11 +160,17 @@ pub struct Results {
     /// The topics, if they were discovered.
     pub topics: Option<Topics>,
     pub topics_seen: TopicsSeen,
+    /// The lines that the counted trials have run. A recording has only what they have reached.
+    pub lines: Lines,
+    pub reached: Option<Reached>,
+    /// The source for the page.
+    pub listings: Vec<Listing>,
 }
 
 impl Results {
     fn add_trial(&mut self, trial: &Finished) {
         self.counted.push(trial.id);
+        trial.observations.lines.values().for_each(|lines| self.lines.merge(lines));
         self.starts +=
             trial.history.events.iter().filter(|it| it.kind == EventKind::Started).count();
         match (&mut self.digest, trial.observations.clock.digest) {

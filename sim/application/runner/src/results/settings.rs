@@ -88,12 +88,13 @@ impl Settings {
     }
 
     pub fn replay_file(&self, faults: &[Fault], trial: Option<&Finished>) -> Option<String> {
-        Some(self.test.as_ref()?.replay_file(faults, trial.and_then(|trial| record(trial, faults))))
+        let test = self.test.as_ref()?;
+        Some(test.replay_file(faults, trial.and_then(|trial| record(test, trial, faults))))
     }
 }
 
 /// Returns what repeats a trial, for a replay file with some faults.
-fn record(trial: &Finished, faults: &[Fault]) -> Option<RecordedTrial> {
+fn record(test: &Test, trial: &Finished, faults: &[Fault]) -> Option<RecordedTrial> {
     let usage = &trial.observations.clock;
     let conditions = usage.conditions?;
     Some(RecordedTrial {
@@ -102,6 +103,7 @@ fn record(trial: &Finished, faults: &[Fault]) -> Option<RecordedTrial> {
         checkpoints: Transcript::of(&trial.history).checkpoints(),
         from_search: !conditions.is_rerun,
         repeats_loss: conditions.repeats_loss,
+        records_lines: test.records_lines(),
         fault: Some(trial.planned_faults()).filter(|planned| planned != faults),
     })
 }

@@ -215,8 +215,9 @@ impl Search<'_> {
         // Both runs may have lost the same input by chance.
         if best.baseline.as_ref().is_none_or(|baseline| undeclared_filter(baseline).is_some()) {
             self.find_random_loss(runs)?;
+            return Ok(best);
         }
-        Ok(best)
+        self.add_event_types(best)
     }
 
     fn choose_form(&self, first: Attempt) -> Result<Attempt, SearchError> {

@@ -65,12 +65,23 @@ struct Runner<'a> {
     context: &'a Context<'a>,
     console: &'a Console<'a>,
     clock: ClockKind,
+    /// Whether the application starts only without the probes.
+    needs_plain_start: bool,
     starts: usize,
 }
 
 impl Runner<'_> {
     fn may_start(&self) -> bool {
         self.starts < MAX_STARTS && !(self.console.is_interrupted)()
+    }
+
+    /// A JVM that was linked without the module `java.instrument` exits if it gets an agent.
+    fn may_lack_agent_support(&self, trial: &Finished) -> bool {
+        let has_agent = self.context.probes.is_some_and(|probes| !probes.jvm_packages.is_empty());
+        let has_not_started =
+            trial.observations.lines.is_empty() && trial.history.clients.is_empty();
+        let mentions_agent = trial.log.iter().any(|note| note.message.contains("instrument"));
+        has_agent && has_not_started && mentions_agent && !self.needs_plain_start
     }
 
     fn start(
@@ -97,7 +108,16 @@ impl Runner<'_> {
             self.clock = ClockKind::Real;
             result = self.run(&test, &inputs);
         }
-        let trial = result?;
+        let mut trial = result?;
+        if self.may_lack_agent_support(&trial) {
+            self.needs_plain_start = true;
+            let plain = self.run(&test, &inputs)?;
+            self.starts -= 1;
+            self.needs_plain_start = !plain.history.clients.is_empty();
+            if self.needs_plain_start {
+                trial = plain;
+            }
+        }
         let run = FirstRun::with_outputs(&trial, &test.outputs);
         Ok(Start { plan, inputs, trial, run })
     }
@@ -107,6 +127,7 @@ impl Runner<'_> {
             test,
             inputs,
             clock: self.clock,
+            probes: self.context.probes.filter(|_| !self.needs_plain_start),
             records: false,
             first_write: &Mutex::new(None),
             ..*self.context
@@ -154,7 +175,7 @@ pub fn discover(context: &Context<'_>, console: &Console<'_>) -> Result<Discover
     let given = given(test);
     let can_skip = context.clock.is_simulated() && fallback::check_system(test).is_ok();
     let clock = if can_skip { ClockKind::Simulated } else { ClockKind::Real };
-    let mut runner = Runner { context, console, clock, starts: 0 };
+    let mut runner = Runner { context, console, clock, needs_plain_start: false, starts: 0 };
     let mut last = runner.start(Plan::first(&given), Inputs::clone)?;
     while runner.may_start()
         && let Some(plan) =
@@ -168,6 +189,7 @@ pub fn discover(context: &Context<'_>, console: &Console<'_>) -> Result<Discover
     let Start { plan, inputs, trial, run } = runner.vary_inputs(last)?;
     let choice = TopicChoice::new(&given, &plan, &run);
     let mut test = test.clone();
+    test.spec.plain_start |= runner.needs_plain_start;
     choice.declared.iter().try_for_each(|topic| test.declare_topic(topic))?;
     if choice.is_usable {
         // With the wrong framing, the inputs may go to a dead-letter topic.

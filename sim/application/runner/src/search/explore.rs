@@ -21,7 +21,7 @@ use crate::baseline::Baseline;
 use crate::blind_spots::{blind_spots, unjudged_order, untested_rules};
 use crate::claim::{Kind, highest_bound};
 use crate::conclusion::Undecided;
-use crate::coverage::{Coverage, Extent, Status};
+use crate::coverage::{Coverage, Extent, Status, round_at};
 use crate::fault::{Fault, describe_all};
 use crate::plan::{Case, Plan, Position};
 use crate::report::{describe_requests, describe_rounds, number};
@@ -303,6 +303,7 @@ impl Search<'_> {
         let mut suspects = Vec::new();
         if let Some(normal) = &results.sample {
             suspects = self.suspects_in(baseline, &normal.trial);
+            results.lines.merge(&normal.trial.lines());
         }
         // No fault can make up for a mistake in the test.
         let mut can_search = untested_rules(baseline).is_empty();
@@ -394,7 +395,17 @@ impl Search<'_> {
     ) -> Vec<Suspect> {
         let judged = self.judge(exploration.baseline, trial);
         let mut coverage = lock(&exploration.coverage);
+        let lines = trial.lines();
+        let program = self.context.test.sources.loaded_files(&lines);
+        let times = program.times_of_new_error_branches(&lines, &results.lines);
         judged.count(results, &mut coverage);
+        for round in
+            times.into_iter().filter_map(|at| trial.rounds.get(round_at(&trial.rounds, at)))
+        {
+            if judged.suspects.is_empty() && round.is_complete && round.miss.is_none() {
+                coverage.extend_round(round);
+            }
+        }
         let mut found = judged.suspects;
         for suspect in &mut found {
             suspect.is_chain = coverage.entries.get(suspect.id()).is_some_and(|it| it.is_chain);

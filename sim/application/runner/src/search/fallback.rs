@@ -33,7 +33,9 @@ pub enum Fallback {
     Slow(u32),
     #[error("without faults, the application behaves differently with the simulated clock")]
     Differs,
-    #[error("without faults, the application behaves differently with the start cache")]
+    #[error(
+        "without faults, the application behaves differently with the start cache or the probes"
+    )]
     StartCache,
     #[error("a failure occurred only while an outside server's clock was behind")]
     NotRepeated,

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 
 use super::discover::{Discovered, discover};
+use super::event_types::{self, Source};
 use super::{Console, SearchError, advice, fallback, scheduler, with_context};
 use crate::clock::ClockKind;
 use crate::discovery::{FirstRun, TopicChoice};
@@ -26,6 +27,10 @@ pub struct Discovery {
     pub failure: Option<String>,
     /// What the first input of each topic has caused.
     pub effects: Effects,
+    /// The other types of events that have had outputs, as `--event-type` takes them.
+    pub event_types: Vec<String>,
+    /// Those that the code has branches for, and that have had none.
+    pub untested_types: Vec<String>,
     /// The variables that the test sets by itself.
     pub preset_variables: Vec<&'static str>,
 }
@@ -83,16 +88,42 @@ fn obstacle(found: &Discovered) -> Option<Obstacle> {
     is_reported.then(|| found.test.secrets.redact(found.obstacle()).into_inner())
 }
 
+/// Returns the types of events that work, and the others.
+fn try_event_types(
+    context: &Context<'_>,
+    console: &Console<'_>,
+    Discovered { test, trial, inputs, .. }: &Discovered,
+) -> Result<(Vec<String>, Vec<String>), SearchError> {
+    let clock = trial.history.clock;
+    let context = &Context { test, inputs, clock, ..*context };
+    let added = event_types::find(context, console, trial)?;
+    let lines = trial.lines();
+    let mut untested = Source::new(test, trial, &lines).untested(context, &lines);
+    untested.retain(|it| added.iter().all(|variant| variant.field.value != it.value));
+    let untested = untested.iter().map(|it| format!("{}={}", it.field, it.value));
+    Ok((added.iter().map(ToString::to_string).collect(), untested.collect()))
+}
+
 /// Runs an application without faults on a simulated cluster, and discovers the topics that the
-/// test lacks. It starts the application at most three times, and prints no lines.
+/// test lacks. That takes at most three starts, and trying other types of events a few more. It
+/// prints no lines.
 ///
 /// # Errors
 /// Returns why the application could not be run. Its own failure is a part of the result.
 pub fn first_run(test: &Test, console: &Console<'_>) -> Result<Discovery, FirstRunError> {
-    let found = run(test, &Console { line: &|_| {}, ..*console }, discover)?;
+    let (mut event_types, mut untested_types) = Default::default();
+    let found = run(test, &Console { line: &|_| {}, ..*console }, |context, console| {
+        let found = discover(context, console)?;
+        if found.choice.is_usable && found.run.has_outputs() {
+            (event_types, untested_types) = try_event_types(context, console, &found)?;
+        }
+        Ok(found)
+    })?;
     let obstacle = obstacle(&found);
     Ok(Discovery {
         effects: Effects::new(&found.test, &found.inputs, &found.trial, obstacle.as_ref()),
+        event_types,
+        untested_types,
         preset_variables: preset_variables(test),
         failure: obstacle.as_ref().map(ToString::to_string),
         obstacle,

@@ -1,6 +1,6 @@
-//! The phases of a test: the runs without faults (`normal`, with `adapt`, `competition` and
-//! `advice`), the search (`explore`, with its `sequence`), and the confirmation of a failure
-//! (`confirm`).
+//! The phases of a test: the runs without faults (`normal`, with `adapt`, `event_types`,
+//! `competition` and `advice`), the search (`explore`, with its `sequence`), and the confirmation
+//! of a failure (`confirm`).
 //!
 //! If the `monitor` finds that the simulated clock does not work, they begin again with the real
 //! one (`fallback`). A test without topics must first `discover` them, for which it may need
@@ -14,6 +14,7 @@ mod competition;
 mod confirm;
 mod discover;
 mod error;
+mod event_types;
 mod explore;
 mod fallback;
 mod fault_free;
@@ -54,7 +55,7 @@ use crate::report::{Outcome, describe_baseline};
 use crate::results::{Results, Settings, Topics};
 use crate::secrets::Secrets;
 use crate::spec::{DirectServers, Isolation, Test, Totals};
-use crate::trial::{Context, Seed, Shared, run_setup};
+use crate::trial::{Context, Finished, Seed, Shared, run_setup};
 use crate::undecided::ReasonId;
 pub use error::SearchError;
 use fallback::Fallback;
@@ -308,6 +309,7 @@ fn with_context<T>(
         stores: &[],
         kafka: None,
         start_cache: None,
+        probes: None,
         shared,
         records: false,
         starting: &AtomicUsize::new(0),
@@ -320,8 +322,10 @@ fn with_context<T>(
     }
     test.secrets.extend(inputs.secrets());
     secrets.replace(test.secrets.clone());
+    let probes = test.records_lines().then(|| test.sources.probes());
+    let probes = probes.as_ref();
     work(
-        &Context { test: &test, inputs: &inputs, stores: &stores, kafka, ..without_stores },
+        &Context { test: &test, inputs: &inputs, stores: &stores, kafka, probes, ..without_stores },
         console,
     )
 }
@@ -363,6 +367,13 @@ fn discover_and_test(
     if !is_interrupted && !found.choice.is_usable && !files.is_empty() {
         let test = &with_output_files(context.test, files.clone(), console);
         return discover_and_test(&Context { test, ..*context }, mode, console, started);
+    } else if !is_interrupted
+        && !found.run.has_outputs()
+        && let Some(test) = &event_types::with_missing_field(context.test, &found.trial)
+    {
+        let value = test.spec.value.as_deref().unwrap_or_default();
+        (console.line)(&format!("the code looks for another field; trying --value '{value}'"));
+        return discover_and_test(&Context { test, ..*context }, mode, console, started);
     } else if is_interrupted || !found.choice.is_usable {
         let interrupted =
             || Undecided::new(ReasonId::Interrupted.with(FirstRunError::Interrupted.to_string()));
@@ -377,7 +388,9 @@ fn discover_and_test(
         (console.line)(&format!("warning: {question}"));
     }
     let inputs = &crate::inputs::build(test, context.workspace)?;
-    test_topics(&Context { test, inputs, ..*context }, mode, console, started, Some(found.choice))
+    let probes = context.probes.filter(|_| test.records_lines());
+    let context = &Context { test, inputs, probes, ..*context };
+    test_topics(context, mode, console, started, Some(found.choice))
 }
 
 /// Tests an application whose topics are known.
@@ -415,6 +428,7 @@ fn test_topics(
         test.spec.framing = inputs.guessed_framing();
     }
     test.spec.plain_start |= results.needs_plain_start;
+    test.spec.event_type = inputs.variants.iter().map(ToString::to_string).collect();
     if inputs.is_fixed && !context.inputs.is_fixed {
         test.spec.time_step = Some("100ms".into());
     }
@@ -469,7 +483,7 @@ fn run_with_cache(
     match run_phases(cached, mode, console, started, spent + before.elapsed()) {
         Err(SearchError::Clock(reason @ Fallback::StartCache)) => {
             (console.line)(&format!("using --plain-start, because {reason}"));
-            let mut attempt = run_phases(context, mode, console, started, spent)?;
+            let mut attempt = run_phases(&context.plain(), mode, console, started, spent)?;
             attempt.results.needs_plain_start = true;
             Ok(attempt)
         }
@@ -510,6 +524,7 @@ fn run_phases(
     if replayed.is_none() && search.may_adapt() {
         attempt.check_totals(test)?;
     }
+    let normal = attempt.results.sample.as_ref().map(|example| example.trial.clone());
     if let Some(finding) = lock(&search.monitor.finding).take() {
         search.compare_with_record(&finding.trial);
         attempt.results = Results {
@@ -537,10 +552,8 @@ fn run_phases(
         attempt.results.baseline = Some(baseline);
     }
     let context = &Context { inputs: &attempt.inputs, ..*context };
-    let Results { baseline, findings, .. } = &mut attempt.results;
-    for finding in findings {
-        Search { context, jobs: attempt.jobs, ..search }.inspect(baseline.as_ref(), finding)?;
-    }
+    Search { context, jobs: attempt.jobs, ..search }
+        .add_code(normal.as_ref(), &mut attempt.results)?;
     attempt.results.clock = context.clock;
     attempt.results.topics_seen = lock(&search.monitor.topics).clone();
     attempt.results.times = lock(&search.monitor.times).clone();
@@ -550,6 +563,27 @@ fn run_phases(
 }
 
 impl Search<'_> {
+    /// Adds the places of the findings, and what the trials have reached. `normal` had no faults.
+    fn add_code(
+        &self,
+        normal: Option<&Finished>,
+        results: &mut Results,
+    ) -> Result<(), SearchError> {
+        let Results { baseline, findings, lines, .. } = results;
+        for finding in findings {
+            lines.merge(&finding.trial.lines());
+            self.inspect(baseline.as_ref(), normal, finding)?;
+        }
+        let Some(normal) = normal.filter(|_| baseline.is_some()) else { return Ok(()) };
+        lines.merge(&normal.lines());
+        let reached = self.reached(normal, lines);
+        let Test { sources, secrets, .. } = self.context.test;
+        let files = reached.reach.files.iter();
+        results.listings = files.filter_map(|file| sources.listing(file, secrets)).collect();
+        results.reached = Some(reached);
+        Ok(())
+    }
+
     /// Replays some faults, or searches for them.
     fn inject_faults(
         &self,

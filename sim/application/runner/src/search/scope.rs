@@ -10,8 +10,8 @@ use crate::diagnosis::Cause;
 use crate::fault::{Action, Class};
 use crate::obstacle::instance_conflict;
 use crate::plan::{Plan, Scope};
-use crate::spec::{CHAINS, LONG_FAULTS, cause_hint, known_causes};
-use crate::trial::silent_member;
+use crate::spec::{CHAINS, EVENT_TYPES, LONG_FAULTS, cause_hint, known_causes};
+use crate::trial::{Context, silent_member};
 use crate::undecided::{ReasonId, UndecidedReason};
 
 /// The classes that have faults at commits.
@@ -32,6 +32,7 @@ pub struct Skipped {
     pub causes: Vec<Cause>,
     pub long_faults: bool,
     chains: bool,
+    pub event_types: bool,
 }
 
 impl Skipped {
@@ -47,6 +48,8 @@ impl Skipped {
                 skipped.long_faults = true;
             } else if name == CHAINS {
                 skipped.chains = true;
+            } else if name == EVENT_TYPES {
+                skipped.event_types = true;
             } else if let Some(action) = actions.iter().find(|action| action.name() == name) {
                 skipped.actions.push(*action);
             } else if let Some(cause) = causes.iter().find(|cause| cause.id() == name) {
@@ -54,7 +57,7 @@ impl Skipped {
             } else {
                 let mut known: Vec<&str> = actions.iter().map(|action| action.name()).collect();
                 known.extend(causes.iter().map(|cause| cause.id()));
-                known.extend(applied.into_iter().chain([LONG_FAULTS, CHAINS]));
+                known.extend(applied.into_iter().chain([LONG_FAULTS, CHAINS, EVENT_TYPES]));
                 let hint = cause_hint(name, &known);
                 return Err(InvalidSkip { name: name.clone(), hint });
             }
@@ -110,7 +113,9 @@ impl Search<'_> {
     }
 
     pub(super) fn scope(&self) -> Scope {
-        let test = self.context.test;
+        let Context { test, inputs, .. } = *self.context;
+        // The steps of an entity depend on each other, so none can be sent alone.
+        let count = if test.has_steps() { 0 } else { inputs.count() };
         Scope {
             is_replicated: test.is_replicated,
             has_fixed_port: test.spec.port.is_some(),
@@ -122,6 +127,7 @@ impl Search<'_> {
             skips_long_faults: self.skipped.long_faults,
             skips_chains: self.skipped.chains,
             impossible: self.impossible_actions(),
+            event_types: (0..count).map(|input| inputs.event_type_of(input)).collect(),
             shard: test.shard,
             seed: test.spec.seed.unwrap_or(1).into(),
         }

@@ -1,4 +1,4 @@
-//! Fills the start cache, and checks that it does not change what the application does.
+//! Fills the start cache, and checks that neither it nor the probes change the application.
 
 use super::normal::lacks_server;
 use super::{Console, Fallback, Search, SearchError, scheduler};
@@ -43,7 +43,7 @@ fn has_worked(run: &Finished) -> bool {
 impl Search<'_> {
     /// Runs the plain command once, without faults.
     pub(super) fn run_plain(&self, clock: ClockKind) -> Result<Option<Finished>, SearchError> {
-        let context = &Context { start_cache: None, ..*self.context };
+        let context = &self.context.plain();
         Ok(Search { context, ..*self }.run_with_seeds(clock, 0..1)?.pop())
     }
 
@@ -54,9 +54,16 @@ impl Search<'_> {
         runs: &[Finished],
         real: Option<&Finished>,
     ) -> Result<(), SearchError> {
-        let Some((cache, run)) = self.context.start_cache.zip(runs.first()) else { return Ok(()) };
+        let Context { start_cache, probes, .. } = *self.context;
+        let Some(run) = runs.first() else { return Ok(()) };
+        // A program without probes, such as one in Rust, has only got some variables.
+        let may_have_probes = !run.observations.lines.is_empty() || run.history.clients.is_empty();
+        if start_cache.is_none() && !(probes.is_some() && may_have_probes) {
+            return Ok(());
+        }
+        let has_unpacked_jar = start_cache.is_some_and(StartCache::has_unpacked_jar);
         // The search that has written a replay file has compared them.
-        let is_trusted = has_worked(run) && (self.is_replay || !cache.has_unpacked_jar());
+        let is_trusted = has_worked(run) && (self.is_replay || !has_unpacked_jar);
         let is_confirmed = real.is_some_and(|real| !self.contradicts(real, run));
         if is_trusted || is_confirmed || !self.has_time() {
             return Ok(());

@@ -310,6 +310,11 @@ impl Test {
         format!("sim test --resume {resume}{}", String::from_iter(words))
     }
 
+    /// A recorded trial repeats exactly only with the probes that it had.
+    pub(crate) fn records_lines(&self) -> bool {
+        !self.spec.plain_start && self.spec.trial.as_ref().is_none_or(|trial| trial.records_lines)
+    }
+
     /// Returns a scenario that repeats the test with these faults, for the current directory.
     pub(crate) fn replay_file(&self, faults: &[Fault], trial: Option<RecordedTrial>) -> String {
         // Replay files are shared, and each user consents to remote servers separately.

@@ -79,7 +79,7 @@ fn with_absolute_file(argument: &str, file: &str) -> String {
 
 impl Spec {
     /// Returns the options for all inputs.
-    pub(super) fn common_format(&self) -> Format {
+    pub(crate) fn common_format(&self) -> Format {
         Format {
             value: self.value.clone(),
             key: self.key.clone(),

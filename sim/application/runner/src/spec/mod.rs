@@ -73,7 +73,7 @@ use self::name::{is_name, name_of};
 use self::options::one_or_many;
 pub use self::options::{Process, Spec};
 pub use self::schema::test_file_schema;
-pub use self::skip::{CHAINS, LONG_FAULTS, cause_hint, known_causes, skippable_names};
+pub use self::skip::{CHAINS, EVENT_TYPES, LONG_FAULTS, cause_hint, known_causes, skippable_names};
 pub use self::steps::{EntityStep, Sequence, StepAction};
 pub use self::stores::{StoreChoice, StoreOption};
 pub use self::trial::RecordedTrial;

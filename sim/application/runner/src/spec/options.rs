@@ -81,6 +81,11 @@ pub struct Spec {
     #[arg(long, value_name = "NAME=TEMPLATE")]
     #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
     pub header: Vec<String>,
+    /// Also send inputs with this value in a field or a header, such as `type=refund` or
+    /// `headers.kind=refund`. Can be repeated [default: the values that the code has branches for].
+    #[arg(long, value_name = "[TOPIC:]FIELD=VALUE")]
+    #[serde(deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
+    pub event_type: Vec<String>,
     /// A file with sample records, as `kcat -C -J` prints them.
     #[arg(long, value_name = "FILE")]
     pub input_records: Option<PathBuf>,
@@ -354,8 +359,8 @@ pub struct Spec {
     /// faults can last for minutes [default: simulated where it works].
     #[arg(long)]
     pub clock: Option<ClockKind>,
-    /// Run the command as it is: do not unpack a Spring Boot jar, and use no class data archive or
-    /// compile cache. Starts then take longer.
+    /// Run the command as it is: do not unpack a Spring Boot jar, use no class data archive or
+    /// compile cache, and record no lines. Starts then take longer.
     #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub plain_start: bool,
@@ -428,13 +433,13 @@ impl Spec {
         merge_fields!(self, file,
             replace: [
                 allow_remote, allow_repeated_inputs, budget, check, claim, clock, command,
-                containers, count, directory, exact, fault, faults, filtered, framing, header,
-                http, idempotency_header, idle, ignore_field, ignore_table, input, input_command,
-                input_file, input_http, input_records, instances, isolate, jobs, keep_going, key,
-                key_schema, liveness, no_isolation, output, plain_start, port, postgres, preload,
-                process, reruns, reset, route, s3, schedule_seed, schema, scram_password, seed,
-                send_command, setup, setup_jobs, setup_timeout, start_time, tcp, template,
-                time_step, token_field, topic, trial, upgrade, value
+                containers, count, directory, event_type, exact, fault, faults, filtered, framing,
+                header, http, idempotency_header, idle, ignore_field, ignore_table, input,
+                input_command, input_file, input_http, input_records, instances, isolate, jobs,
+                keep_going, key, key_schema, liveness, no_isolation, output, plain_start, port,
+                postgres, preload, process, reruns, reset, route, s3, schedule_seed, schema,
+                scram_password, seed, send_command, setup, setup_jobs, setup_timeout, start_time,
+                tcp, template, time_step, token_field, topic, trial, upgrade, value
             ],
             append: [
                 accept, allow_duplicates, allow_filtered, diverted, env, env_file,

@@ -9,6 +9,8 @@ use crate::fault::Action;
 /// The name for `--skip` of all faults that last for minutes.
 pub const LONG_FAULTS: &str = "long-faults";
 pub const CHAINS: &str = "chains";
+/// The name for the types of events that a search adds to the inputs.
+pub const EVENT_TYPES: &str = "event-types";
 
 /// The faults and the causes that `--skip` takes.
 #[derive(Debug)]

@@ -26,6 +26,9 @@ pub struct RecordedTrial {
     /// Whether it ends early at a loss that is already known.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub repeats_loss: bool,
+    /// Whether the application's lines were recorded, which can change its timing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub records_lines: bool,
     /// Its faults, if they are not the file's.
     pub fault: Option<Vec<Fault>>,
 }

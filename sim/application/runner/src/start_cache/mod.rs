@@ -16,6 +16,7 @@ use seedlog_scheduler::controller;
 use tracing::info;
 
 use self::command::{Application, JarArgument};
+use crate::process::PROBE_DIRECTORY;
 use crate::spec::Test;
 
 /// The name of the copy in the directory of a trial.
@@ -46,7 +47,7 @@ pub struct StartCache {
 pub struct CachedStart {
     pub directory: PathBuf,
     entry: Entry,
-    is_filling: bool,
+    pub is_filling: bool,
 }
 
 fn unpack(application: &Application<'_>, directory: &Path) -> Option<PathBuf> {
@@ -173,6 +174,7 @@ impl CachedStart {
         }
         if self.entry.has_node_cache {
             variables.insert("NODE_COMPILE_CACHE", path("node"));
+            variables.insert("SEEDLOG_PROBE_CACHE", path(PROBE_DIRECTORY));
         }
         if self.entry.has_node_cache && self.is_filling {
             variables.insert(

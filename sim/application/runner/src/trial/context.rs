@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Instant as RealInstant;
 
 use seedlog_clock::Clock;
+use seedlog_lines::Probes;
 use seedlog_serve::server::RegistryServer;
 
 use super::machine::Hint;
@@ -64,6 +65,7 @@ pub struct Context<'a> {
     pub stores: &'a [PreparedStore],
     pub kafka: Option<&'a Kafka>,
     pub start_cache: Option<&'a StartCache>,
+    pub probes: Option<&'a Probes>,
     /// Whether trials record their clusters.
     pub records: bool,
     pub shared: &'a Shared,
@@ -98,6 +100,11 @@ impl<'a> Context<'a> {
             && self.test.isolation.is_some()
             && self.test.outside_servers().is_empty()
             && self.test.direct_addresses().next().is_none()
+    }
+
+    /// Returns the context in which the commands run as they are.
+    pub fn plain(&self) -> Context<'a> {
+        Context { start_cache: None, probes: None, ..*self }
     }
 
     /// Returns whether the trial only starts the application, to fill the start cache.

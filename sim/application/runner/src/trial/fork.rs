@@ -116,6 +116,7 @@ impl Fork<'_> {
                 .map(|directory| PathBuf::from(directory).join(log_name)),
             // A JVM that prepares an archive looks at every jar again for each class.
             has_real_file_times: self.context.fills_cache(),
+            own_directory: Some(self.root.into()),
             ..Settings::default()
         };
         let is_second_run =

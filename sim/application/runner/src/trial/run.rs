@@ -76,10 +76,15 @@ fn attempt(
     }
     let Some(mut finished) = result? else { return Ok(None) };
     finished.id = shared.finished.fetch_add(1, Ordering::Relaxed);
+    let recorded_lines = std::mem::take(&mut finished.observations.lines);
     if let Some(recorder) = &test.recorder
         && let Some(log) = log.or_else(|| finished.history.take_log())
     {
         recorder.add_trial(finished.with_history(log), &test.secrets);
+    }
+    let images = Vec::from_iter(test.deployments.values().map(|deployment| &deployment.image));
+    for (process, lines) in recorded_lines {
+        finished.observations.lines.insert(process, test.sources.own_lines(&lines, &images));
     }
     Ok(Some(Finished { recording: context.recording(root), ..finished }))
 }

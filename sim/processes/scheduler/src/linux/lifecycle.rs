@@ -129,6 +129,7 @@ impl Tracer {
         }
         self.add_thread(id, id, class, key)?;
         self.prepare_program(id, class)?;
+        self.set_breakpoints(id)?;
         let program = procfs::program(id);
         self.log(id, format_args!("runs {program}"));
         self.policy.charge(id, Work::Start);

@@ -6,16 +6,19 @@
 //!
 //! Each `process` reads the time from its `clock` page. `lifecycle` follows forks, programs and
 //! exits. `idle` advances the time, and the `watchdog` notices a thread that does not stop. The
-//! `controller` in the harness talks to the tracer in a `protocol`.
+//! `controller` in the harness talks to the tracer in a `protocol`. `breakpoints` record the
+//! lines that a `go` program runs.
 //!
 //! Only `sys` and `arch` have unsafe code.
 
 mod arch;
+mod breakpoints;
 mod calls;
 mod clock;
 mod controller;
 mod descriptors;
 mod filter;
+mod go;
 mod idle;
 mod launch;
 mod lifecycle;

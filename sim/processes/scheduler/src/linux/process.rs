@@ -8,6 +8,7 @@ use std::rc::Rc;
 use seedlog_ptrace::procfs::Memory;
 use seedlog_ptrace::time::Nanos;
 
+use super::breakpoints::Breakpoints;
 use super::sys;
 
 /// The writing end of a pipe that takes the place of a special file, such as a timerfd. The tracer
@@ -27,6 +28,7 @@ pub struct Inherited {
     pub listener: Option<Rc<Substitute>>,
     /// Whether it has a handler for the signal by which the counter is emulated.
     pub handles_faults: bool,
+    pub breakpoints: Option<Rc<Breakpoints>>,
 }
 
 pub struct Process {

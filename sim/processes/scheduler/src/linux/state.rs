@@ -12,6 +12,7 @@ use std::sync::Arc;
 use seedlog_ptrace::procfs::{self, Descriptor, Memory};
 use seedlog_ptrace::time::{Nanos, from_duration};
 
+use super::breakpoints::KnownProgram;
 use super::clock::{Readings, SCRATCH};
 use super::namespaces::Namespaces;
 use super::process::{Process, Substitute};
@@ -156,6 +157,8 @@ pub struct Tracer {
     pub real_start: Nanos,
     pub real_wall_start: Nanos,
     pub usage: Usage,
+    pub own_directory: Option<PathBuf>,
+    pub go_programs: BTreeMap<FileId, KnownProgram>,
     pub log: Option<BufWriter<File>>,
 }
 
@@ -201,6 +204,8 @@ impl Tracer {
             real_start: sys::real_time(),
             real_wall_start: sys::read_clock(libc::CLOCK_REALTIME_COARSE),
             usage: Usage::default(),
+            own_directory: settings.own_directory.clone(),
+            go_programs: BTreeMap::new(),
             log: settings.log.as_ref().map(File::create).transpose()?.map(BufWriter::new),
         })
     }

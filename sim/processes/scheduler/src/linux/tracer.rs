@@ -188,6 +188,7 @@ impl Tracer {
                     return Ok(Turn::ends_if(self.policy.charge(id, Work::Call)));
                 }
                 0 if libc::WSTOPSIG(status) == libc::SIGSEGV && self.emulate_query(id)? => {}
+                0 if libc::WSTOPSIG(status) == libc::SIGTRAP && self.pass_breakpoint(id)? => {}
                 0 => {
                     signal = libc::WSTOPSIG(status);
                     self.log(id, format_args!("signal {signal}"));

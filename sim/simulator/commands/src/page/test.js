@@ -48,11 +48,17 @@
  * @property {Result} result
  * @property {string} detail
  *
+ * @typedef {object} Listing The part of a file that handles inputs.
+ * @property {string} path
+ * @property {{number: number, text: string, has_run: boolean | null}[]} lines
+ *
  * @typedef {object} TestReport
  * @property {string} name
  * @property {"held" | "violated" | "undecided"} verdict
  * @property {string} summary
  * @property {Row[]} rows
+ * @property {Row[]} reached
+ * @property {Listing[]} listings
  * @property {Trial[]} trials
  * @property {string[][]} classes A header, and the name, result and counts of each class.
  * @property {Fault[]} grid
@@ -209,6 +215,26 @@ function raceTable({ race, places }) {
     element("table", { class: "race" },
       element("tr", {}, element("th", { scope: "col" }, "step"), ...names), ...rows),
   ];
+}
+
+/**
+ * Shows the lines of a file, and marks those that have run and those that have not.
+ * @param {Listing} listing
+ */
+function listingOf({ path, lines }) {
+  const total = lines.filter(line => line.has_run !== null).length;
+  const ran = lines.filter(line => line.has_run).length;
+  const rows = lines.map(({ number, text, has_run }, at) => {
+    const result = has_run === null ? "" : has_run ? "ran" : "not-run";
+    const follows = at === 0 || lines[at - 1].number === number - 1;
+    return element("div", { class: `${result} ${follows ? "" : "after-gap"}` },
+      element("span", { class: "number" }, String(number)),
+      element("span", { class: "mark" }, result.replace("-", " ")), element("code", {}, text));
+  });
+  return element("details", {},
+    element("summary", {}, element("bdi", {}, path), " ",
+      element("span", { class: "soft" }, `${ran} of ${count(total, "line")} ran`)),
+    element("div", { class: "source" }, ...rows));
 }
 
 // The application's log
@@ -588,7 +614,8 @@ function removeSection(id) {
 }
 
 /** @param {TestReport} report */
-function render({ name, verdict, summary, rows, trials, classes, grid, cluster }) {
+function render(report) {
+  const { name, verdict, summary, rows, reached, listings, trials, classes, grid, cluster } = report;
   document.title = `${name}: ${verdict}`;
   byId("name").textContent = name;
   byId("verdict").textContent = verdict;
@@ -599,6 +626,8 @@ function render({ name, verdict, summary, rows, trials, classes, grid, cluster }
   byId("summary").hidden = trials.length === 1 && trials[0].title === summary;
   // A test that holds opens with its grid, even if it shows a trial that hung.
   if (verdict === "held") byId("coverage").after(byId("trials"));
+  byId("code").append(rowList(reached), ...listings.map(listingOf));
+  if (reached.length + listings.length === 0) removeSection("code");
   if (classes.length > 0) {
     renderClasses(classes);
     renderGrid(grid, classes.map(([first]) => first));

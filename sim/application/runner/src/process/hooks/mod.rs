@@ -1,11 +1,16 @@
-//! Loads code into an instance, so that it can print its stacks or accept a debugger.
+//! Loads code into an instance, so that it can record its lines, print its stacks or accept a
+//! debugger.
+
+mod probes;
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 use seedlog_judge::trial::Runtime;
+use seedlog_lines::Probes;
 
+pub use self::probes::PROBE_DIRECTORY;
 use super::{Parameters, ProcessError, port};
 
 const PYTHON_HOOK: &str = "sitecustomize.py";
@@ -48,9 +53,12 @@ pub struct Hooks {
     pub traces_python: bool,
     pub traces_node: bool,
     pub agents: Option<AgentPorts>,
+    pub probes: Option<Probes>,
+    /// The index of its process.
+    pub process: usize,
 }
 
-fn write(directory: &Path, name: &str, text: &str) -> Result<(), ProcessError> {
+fn write(directory: &Path, name: &str, text: &[u8]) -> Result<(), ProcessError> {
     let path = directory.join(name);
     if path.exists() {
         return Ok(());
@@ -68,18 +76,23 @@ impl Parameters {
     }
 
     pub(super) fn export_hooks(&self, command: &mut Command) -> Result<(), ProcessError> {
-        let Hooks { has_fault_handler, traces_python, traces_node, agents } = self.hooks;
+        let Hooks { has_fault_handler, traces_python, traces_node, agents, ref probes, .. } =
+            self.hooks;
         // A container sees the directory of the trial.
         let directory = &self.temporary.with_file_name("hooks");
         if has_fault_handler {
             command.env("PYTHONFAULTHANDLER", "1");
         }
-        if traces_python || agents.is_some() {
-            write(directory, PYTHON_HOOK, include_str!("sitecustomize.py"))?;
+        if traces_python {
+            command.env("SEEDLOG_PYTHON_STACKS", "1");
+        }
+        probes.iter().try_for_each(|probes| self.export_probes(command, directory, probes))?;
+        if traces_python || agents.is_some() || probes.is_some() {
+            write(directory, PYTHON_HOOK, include_bytes!("sitecustomize.py"))?;
             self.prepend(command, "PYTHONPATH", &directory.display().to_string(), ':');
         }
         if traces_node || agents.is_some() {
-            write(directory, NODE_HOOK, include_str!("preload.cjs"))?;
+            write(directory, NODE_HOOK, include_bytes!("preload.cjs"))?;
             let option = format!("--require {:?}", directory.join(NODE_HOOK));
             self.prepend(command, "NODE_OPTIONS", &option, ' ');
         }

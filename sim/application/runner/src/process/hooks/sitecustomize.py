@@ -1,11 +1,7 @@
-"""Loaded into a Python application when seedlog needs its stacks, or when the user debugs it."""
+"""Loaded into a Python application to record its lines, print its stacks or accept a debugger."""
 
-import faulthandler
 import os
-import signal
 import sys
-
-SIGNAL = signal.SIGVTALRM
 
 
 def print_tasks(_signal: int, _frame: object) -> None:
@@ -57,9 +53,26 @@ def load_hidden_module() -> None:
         sys.modules.setdefault(__name__, own)
 
 
+def print_stacks_at_signal() -> None:
+    import faulthandler
+    import signal
+
+    signal.signal(signal.SIGVTALRM, print_tasks)
+    faulthandler.register(signal.SIGVTALRM, all_threads=True, chain=True)
+
+
+def record_lines(directory: str) -> None:
+    try:
+        __import__("seedlog_lines").start(directory)
+    except (OSError, SyntaxError, ValueError):
+        # Python is too old, or another tool has the ID. The report says that it has no lines.
+        return
+
+
+if "SEEDLOG_LINES" in os.environ:
+    record_lines(os.environ["SEEDLOG_LINES"])
 load_hidden_module()
 if "SEEDLOG_PYTHON_PORT" in os.environ:
     listen(int(os.environ["SEEDLOG_PYTHON_PORT"]))
-else:
-    signal.signal(SIGNAL, print_tasks)
-    faulthandler.register(SIGNAL, all_threads=True, chain=True)
+elif "SEEDLOG_PYTHON_STACKS" in os.environ:
+    print_stacks_at_signal()

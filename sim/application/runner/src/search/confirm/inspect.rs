@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::rerun::{rounds_of, run_trial};
 use crate::baseline::Baseline;
 use crate::clock::Conditions;
-use crate::code::{Origin, Place, Sender, TrialLog};
+use crate::code::{Origin, Part, Place, Sender, TrialLog, involved_lines};
 use crate::diagnosis::SentRequest;
 use crate::results::Finding;
 use crate::search::scheduler::run_one_until;
@@ -70,6 +70,7 @@ impl Search<'_> {
     pub(in crate::search) fn inspect(
         &self,
         baseline: Option<&Baseline>,
+        normal: Option<&Finished>,
         finding: &mut Finding,
     ) -> Result<(), SearchError> {
         let test = self.context.test;
@@ -78,7 +79,9 @@ impl Search<'_> {
         let mut requests = diagnosis.decisive_requests(&trial.history);
         let runtimes = &trial.observations.runtimes;
         requests.retain(|it| runtimes.get(it.by.process()).is_some_and(|known| !known.is_empty()));
-        let is_known = logged.is_some() && diagnosis.is_about_failed_request();
+        let lines = involved_lines(&test.sources, diagnosis, trial, normal, &[]);
+        let has_handler = lines.iter().flatten().any(|line| line.part == Part::Handler);
+        let is_known = (logged.is_some() || has_handler) && diagnosis.is_about_failed_request();
         if reruns.reproduced > 0
             && !requests.is_empty()
             && !is_known
@@ -89,11 +92,14 @@ impl Search<'_> {
                 code.senders.extend(self.find_sender(baseline, trial, request)?);
             }
         }
+        let lines = involved_lines(&test.sources, diagnosis, trial, normal, &code.senders);
+        code.lines = lines.unwrap_or_default();
         let places = code.senders.iter().filter_map(|sender| match &sender.origin {
             Origin::Project { place, .. } => Some(place),
             Origin::Library(_) => None,
         });
         let places = places.chain(&logged).chain(&threads.blocked);
+        let places = places.chain(code.lines.iter().map(|line| &line.place));
         code.excerpts = places.filter_map(|it| test.sources.excerpt(it, &test.secrets)).collect();
         match &test.debugger {
             Some(debugger) => self.debug(debugger, baseline, finding),

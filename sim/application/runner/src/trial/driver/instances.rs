@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant as RealInstant};
+use std::time::{Duration, Instant as RealInstant, SystemTime};
 
 use nix::sys::signal::Signal;
 use seedlog::collections::CollectTree as _;
@@ -166,7 +166,7 @@ impl<'a> Instances<'a> {
             dependencies: proxies.listen(Some(&instance)).map_err(Fatal::Dependency)?,
             instance: Some(number),
             http_port: Some(http_port),
-            hooks: self.hooks_for(&instance).map_err(Fatal::Command)?,
+            hooks: self.hooks_for(&instance, index).map_err(Fatal::Command)?,
             ..self.parameters.clone()
         };
         if let Some(router) = &self.router {
@@ -237,8 +237,8 @@ impl<'a> Instances<'a> {
         }
     }
 
-    fn hooks_for(&self, instance: &Instance) -> Result<Hooks, ProcessError> {
-        let mut hooks = Hooks::default();
+    fn hooks_for(&self, instance: &Instance, process: usize) -> Result<Hooks, ProcessError> {
+        let mut hooks = Hooks { probes: self.context.probes.cloned(), process, ..Hooks::default() };
         match &self.context.test.inspection {
             Some(Inspection::Hang) => hooks.has_fault_handler = true,
             Some(Inspection::Request { request, runtimes })
@@ -250,6 +250,8 @@ impl<'a> Instances<'a> {
             }
             Some(Inspection::Agents | Inspection::Arrival { .. }) => {
                 hooks.agents = Some(AgentPorts::choose()?);
+                // A debugger has to show the code as it is written.
+                hooks.probes = None;
             }
             Some(Inspection::Request { .. }) | None => {}
         }
@@ -369,7 +371,22 @@ impl<'a> Instances<'a> {
         }
         self.running.clear();
         history.observed.files = self.written_files();
+        self.read_lines(cluster);
         notes
+    }
+
+    fn read_lines(&mut self, cluster: &dyn Cluster) {
+        let now = self.parameters.clock.now();
+        let wall_time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let time_of = |millis: u64| {
+            // The probes round down, and a line must not seem to precede the input that it handles.
+            let age = wall_time.saturating_sub(Duration::from_millis(millis.saturating_add(1)));
+            cluster.time_of(now.checked_sub(age).unwrap_or(now))
+        };
+        for (index, process) in self.context.test.processes.iter().enumerate() {
+            let lines = self.parameters.read_lines(index, &time_of);
+            self.observations.lines.extend(lines.map(|lines| (process.name.clone(), lines)));
+        }
     }
 
     /// Returns the errors that the instances have logged with the token of each input.

@@ -19,7 +19,7 @@ use crate::cluster::Firing;
 use crate::fault::{Action, Class, Effect, Fault, Trigger};
 use crate::instance::Instance;
 use crate::pace::{BacklogLimits, Pace, keeps_input_idle};
-use crate::plan::{lets_pass, lookup_timeout};
+use crate::plan::{leads_to_request, lets_pass, lookup_timeout};
 use crate::trial::error::Fatal;
 use crate::trial::record::{Miss, Round};
 use crate::verdict::check_omits_last_tokens;
@@ -277,7 +277,9 @@ impl<'a> Faults<'a> {
             fault.after_inputs > 1 && fault.trigger.api() == Some(Api::Produce) && !fault.is_last;
         let is_ready = written >= fault.after_inputs
             && (!needs_warm_up || is_warm(app))
-            && (next.planned.action != Action::AddPartitions || is_start_over(app));
+            && (next.planned.action != Action::AddPartitions || is_start_over(app))
+            // `feed_until_type` arms it.
+            && next.planned.event_type.is_none();
         if (is_ready || written >= self.max_inputs(app))
             && let Some(next) = self.pending_mut()
         {
@@ -288,9 +290,16 @@ impl<'a> Faults<'a> {
     /// Writes a burst if one is due. Returns whether the faults are over, or have waited in vain.
     pub fn feed(&mut self, app: &mut App<'_>) -> Result<bool, Fatal> {
         let is_awaited = self.is_awaited(app);
-        let is_last = self.injections.iter().any(|fault| fault.is_armed && fault.fault.is_last);
+        // The request for another input must not get a fault that is aimed at one.
+        let is_aimed =
+            self.pending().is_some_and(|it| it.is_armed && it.planned.event_type.is_some());
+        let is_last =
+            is_aimed || self.injections.iter().any(|fault| fault.is_armed && fault.fault.is_last);
         let left = if is_last { 0 } else { self.max_inputs(app).saturating_sub(self.written(app)) };
-        if self.feed_race(app, left)? || self.feed_load(app, is_awaited, left)? {
+        if self.feed_until_type(app, left)?
+            || self.feed_race(app, left)?
+            || self.feed_load(app, is_awaited, left)?
+        {
             self.waiting_since = app.clock.start_wait();
             self.arm(app, 0);
             return Ok(false);
@@ -360,6 +369,35 @@ impl<'a> Faults<'a> {
         self.waiting_since = app.clock.start_wait();
         self.arm(app, 0);
         true
+    }
+
+    /// Writes the inputs before the next one of a fault's type, waits until they are done, and then
+    /// arms the fault and writes that one. Returns whether this takes the place of the bursts.
+    fn feed_until_type(&mut self, app: &mut App<'_>, left: usize) -> Result<bool, Fatal> {
+        let Some(next) = self.pending().filter(|next| !next.is_armed) else { return Ok(false) };
+        let fault = &next.planned;
+        if fault.event_type.is_none() || left == 0 || self.written(app) < fault.after_inputs {
+            return Ok(false);
+        }
+        let count = self.baseline.count();
+        let first = app.history.inputs().len();
+        let is_wanted = |input: usize| {
+            fault.event_type == Some(app.inputs.event_type_of(input))
+                && leads_to_request(self.baseline, fault, input % count)
+        };
+        // After a fix, no input of that type may have the request any more.
+        let others = (first..first + count).position(is_wanted).unwrap_or(0).min(left - 1);
+        let waited = self.last_burst.map_or(Duration::MAX, |last| app.clock.waited(last));
+        // An application with periodic work is never idle.
+        let is_idle = waited.min(app.clock.idle()) >= app.limits.quiet || waited >= app.limits.hold;
+        if others == 0 && !(is_idle && app.have_all_started() && !app.may_be_working()) {
+            return Ok(true);
+        } else if others == 0 {
+            self.pending_mut().into_iter().for_each(|next| next.arm(app));
+        }
+        self.last_burst = Some(app.clock.start_wait());
+        app.write(others.max(1))?;
+        Ok(true)
     }
 
     /// Returns whether a race, or the wait for an instance, takes the place of the ordinary bursts.

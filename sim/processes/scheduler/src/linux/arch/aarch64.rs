@@ -10,6 +10,8 @@ use seedlog_ptrace::vdso::{Function, STUB_DATA, STUB_SIZE};
 
 use super::{Registers, STUB_CALL, WALL_CLOCKS, write_set};
 
+/// `brk #0`.
+pub const BREAKPOINT: [u8; 4] = 0xd420_0000_u32.to_le_bytes();
 pub const BLOCKED_COUNTER: &str = "the counter cntvct_el0 while SIGSEGV is blocked";
 /// Arm has no such call.
 pub const TRAP_FEATURE_QUERIES: Option<(i64, [u64; 2])> = None;
@@ -131,6 +133,15 @@ impl Registers {
 
     pub const fn before_call(&self) -> Registers {
         Registers(user_regs_struct { pc: self.0.pc - INSTRUCTION_SIZE, ..self.0 })
+    }
+
+    pub const fn instruction_address(&self) -> u64 {
+        self.0.pc
+    }
+
+    /// A breakpoint stops a thread at its instruction.
+    pub const fn before_breakpoint(&self) -> Registers {
+        *self
     }
 
     /// Replaces the call that a thread is about to begin.

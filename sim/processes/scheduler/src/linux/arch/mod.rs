@@ -13,7 +13,7 @@ use libc::{c_int, c_long, user_regs_struct};
 use seedlog_ptrace::sys::check;
 use seedlog_ptrace::vdso::{Patch, STUB_SIZE};
 
-pub use self::native::{BLOCKED_COUNTER, TRAP_FEATURE_QUERIES};
+pub use self::native::{BLOCKED_COUNTER, BREAKPOINT, TRAP_FEATURE_QUERIES};
 
 /// Where the stub has an instruction that makes a system call.
 pub const STUB_CALL: u64 = 240;

@@ -11,6 +11,8 @@ use seedlog_ptrace::vdso::{Function, STUB_DATA, STUB_SIZE};
 
 use super::{Registers, STUB_CALL, WALL_CLOCKS};
 
+/// `int3`.
+pub const BREAKPOINT: [u8; 1] = [0xcc];
 pub const BLOCKED_COUNTER: &str = "the RDTSC or CPUID instruction while SIGSEGV is blocked";
 pub const FUNCTIONS: &[Function] = &[
     Function { name: b"__vdso_clock_gettime\0", replacement: 0 },
@@ -158,6 +160,15 @@ impl Registers {
 
     pub const fn before_call(&self) -> Registers {
         Registers(user_regs_struct { rip: self.0.rip - CALL_SIZE, rax: self.0.orig_rax, ..self.0 })
+    }
+
+    pub const fn instruction_address(&self) -> u64 {
+        self.0.rip
+    }
+
+    /// A breakpoint stops a thread after its instruction.
+    pub const fn before_breakpoint(&self) -> Registers {
+        Registers(user_regs_struct { rip: self.0.rip - 1, ..self.0 })
     }
 
     /// Replaces the call that a thread is about to begin.

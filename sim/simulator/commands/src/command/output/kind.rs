@@ -22,6 +22,7 @@ pub enum FileKind {
     Junit,
     Sarif,
     Html,
+    Lcov,
     RunRecording,
     TestRecording,
     ServeRecording,
@@ -40,6 +41,7 @@ impl FileKind {
             Self::Junit => "--junit",
             Self::Sarif => "--sarif",
             Self::Html => "--html",
+            Self::Lcov => "--lcov",
             Self::RunRecording | Self::TestRecording | Self::ServeRecording => "--record",
             Self::Script => "--script",
             Self::CheckScenario => "--write",
@@ -52,6 +54,7 @@ impl FileKind {
             Self::Junit => "a JUnit report of sim",
             Self::Sarif => "a SARIF report of `sim check`",
             Self::Html => "an HTML page of sim",
+            Self::Lcov => "an LCOV file of `sim test`",
             Self::RunRecording => "a recording of `sim run` or `sim shrink`",
             Self::TestRecording => "a recording of `sim test`",
             Self::ServeRecording => "a recording of `sim serve`",
@@ -86,6 +89,7 @@ impl FileKind {
                         PAGE_TITLES.iter().any(|title| text[start..].starts_with(title))
                     })
             }
+            Self::Lcov => line(0) == "TN:seedlog",
             Self::RunRecording => Recording::is_one(text),
             Self::TestRecording => text.starts_with(Origin::Test.magic()),
             Self::ServeRecording => text.starts_with(Origin::Serve.magic()),

@@ -1,5 +1,7 @@
 //! Hands out the cases of a search, and keeps the result of each.
 
+mod adapt;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -13,7 +15,7 @@ use crate::broadcast::{DroppedInput, dropped_input};
 use crate::call::TableName;
 use crate::claim::Kind;
 use crate::diagnosis::Cause;
-use crate::fault::{Action, Class, Fault, Target};
+use crate::fault::{Action, Class, Fault};
 use crate::history::{Destination, Evaluations, EventKind, History, RequestKind, StepResult};
 use crate::inventory::Inventory;
 use crate::model::is_for_dead_letters;
@@ -93,6 +95,9 @@ pub struct Entry {
     attempts: u32,
     /// Whether its last fault is at a request that an earlier recovery has sent.
     is_at_recovery: bool,
+    /// Whether it begins with faults that have led to a new error branch.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_extension: bool,
 }
 
 impl Entry {
@@ -104,6 +109,7 @@ impl Entry {
             lacks_kill: false,
             attempts: 0,
             is_at_recovery: false,
+            is_extension: false,
         }
     }
 
@@ -473,12 +479,16 @@ impl Coverage {
                 && !entry.is_at_recovery
                 && !entry.case.is_backlog_alone();
             match entry.case.is_essential {
-                true => (false, 0, false, *id),
-                false => (self.is_avoided(entry), entry.attempts, can_wait, *id),
+                true => (false, false, 0, false, *id),
+                false => {
+                    (self.is_avoided(entry), !entry.is_extension, entry.attempts, can_wait, *id)
+                }
             }
         });
-        let is_chain_due = best.is_none_or(|(_, entry)| self.is_avoided(entry))
-            || self.chains_in_a_row < CHAINS_PER_PLANNED_CASE;
+        let is_chain_due = best.is_none_or(|(_, entry)| {
+            let may_wait = !entry.is_extension && self.chains_in_a_row < CHAINS_PER_PLANNED_CASE;
+            may_wait || self.is_avoided(entry)
+        });
         let planned = best.map(|(id, _)| id);
         let id = if self.extent == Extent::Unlimited && !has_essential && is_chain_due {
             self.add_chain(state).or(planned)?
@@ -735,53 +745,5 @@ impl Coverage {
             }
         }
         allowed
-    }
-
-    /// Adds cases for the lookups and the topics that only trials with faults show, and gives up
-    /// those for requests that no trial sends.
-    fn adapt_plan(&mut self, baseline: &Baseline, trial: &Finished) {
-        let history = &trial.history;
-        let lookups = self.plan.iter_mut().flat_map(|plan| plan.add_lookups(baseline, history));
-        self.entries.extend(lookups.map(|case| Entry::new(case, false)));
-        for kind in history.requests.keys() {
-            let is_new =
-                self.requests.insert(kind.clone()) && !baseline.history.requests.contains_key(kind);
-            let first = history.batches.iter().find(|batch| {
-                batch.has_tokens
-                    && batch.by.process() == kind.process
-                    && Some(&batch.to.topic) == kind.topic.as_ref()
-            });
-            if let (true, Api::Produce, Some(batch), Some(plan)) =
-                (is_new, kind.api, first, &self.plan)
-            {
-                let Round { job, fired, .. } = &trial.rounds[round_at(&trial.rounds, batch.at)];
-                for case in plan.follow_ups(fired, kind) {
-                    let position = job.case.position;
-                    let is_essential = self.entries.get(job.id).is_some_and(Entry::is_required);
-                    self.entries.push(Entry::new(Case { position, is_essential, ..case }, false));
-                }
-            }
-        }
-        for round in &trial.rounds {
-            let Some(Miss::NoRequest(Target::Kafka(api))) = round.miss else { continue };
-            let Some(fault) = round.job.case.faults.iter().find(|fault| fault.request == api)
-            else {
-                continue;
-            };
-            if self.requests.iter().any(|kind| kind.api == api && kind.process == fault.process) {
-                continue;
-            }
-            for entry in self
-                .entries
-                .iter_mut()
-                .filter(|entry| entry.needs_run() && !entry.case.is_essential)
-            {
-                let first = entry.case.main_fault();
-                if first.request == api && first.process == fault.process {
-                    entry.status = Status::Missed(Miss::NoRequest(first.request));
-                    entry.attempts = u32::MAX;
-                }
-            }
-        }
     }
 }

@@ -1,0 +1,144 @@
+//! Finds the lines that a failure is about. If several lines may be meant, it names none.
+
+use std::ops::RangeInclusive;
+
+use seedlog::time::Instant;
+use seedlog_judge::lines::{FirstRun, Lines};
+use seedlog_text::letters;
+
+use crate::Place;
+use crate::outline::{Block, Call, Handling};
+use crate::program::{Located, Program};
+
+/// The methods of client libraries for one purpose. All are [`letters`].
+struct Methods {
+    /// No other library has a method with one of these names.
+    distinct: &'static [&'static str],
+    /// These count only for an object that is named after one of `receivers`.
+    common: &'static [&'static str],
+    receivers: &'static [&'static str],
+}
+
+const SENDS: Methods = Methods {
+    distinct: &[
+        "produce",
+        "producesync",
+        "tryproduce",
+        "sendandwait",
+        "senddefault",
+        "writemessages",
+    ],
+    common: &["send", "sendbatch", "sendmessage", "sendmessages", "input", "emit", "publish"],
+    receivers: &["producer", "template", "emitter", "kafka", "bridge", "publisher", "transaction"],
+};
+
+const COMMITS: Methods = Methods {
+    distinct: &[
+        "commitsync",
+        "commitasync",
+        "commitmessage",
+        "commitmessages",
+        "commitoffsets",
+        "commitrecords",
+        "commituncommittedoffsets",
+        "markcommitrecords",
+        "markmessage",
+        "markoffset",
+        "storeoffsets",
+        "storemessage",
+        "resolveoffset",
+        "acknowledge",
+    ],
+    common: &["commit", "ack"],
+    receivers: &["consumer", "message", "msg", "reader", "record", "batch"],
+};
+
+impl Methods {
+    fn has(&self, call: &Call) -> bool {
+        let name = letters(&call.name);
+        let has_receiver = self.receivers.iter().any(|word| call.receiver.contains(word));
+        self.distinct.contains(&&*name) || (self.common.contains(&&*name) && has_receiver)
+    }
+}
+
+fn only<T: PartialEq>(mut items: impl Iterator<Item = T>) -> Option<T> {
+    let first = items.next()?;
+    items.all(|other| other == first).then_some(first)
+}
+
+impl Program {
+    /// Returns the calls of some methods that have run. A function of the program only wraps one.
+    fn calls_of(&self, methods: &Methods, lines: &Lines) -> Vec<(Place, &Call)> {
+        let mut found = Vec::new();
+        for (path, outline) in &self.files {
+            let Some(file) = lines.files.get(path) else { continue };
+            for call in outline.calls.iter().filter(|call| methods.has(call)) {
+                // Node.js has a probe only in the first line of a statement.
+                let probe = file.lines.0.range(..=call.line).next_back();
+                if probe.is_some_and(|(_, run)| run.is_some()) {
+                    found.push((Place { file: path.clone(), line: call.line }, call));
+                }
+            }
+        }
+        if found.iter().any(|(_, call)| !self.defines(&call.name)) {
+            found.retain(|(_, call)| !self.defines(&call.name));
+        }
+        found
+    }
+
+    /// Returns the line that has sent to a topic. `written` are all topics that the process wrote.
+    #[must_use]
+    pub fn send_to(&self, topic: &str, written: &[&str], lines: &Lines) -> Option<Place> {
+        let names = |call: &Call, topic: &str| {
+            call.arguments.iter().any(|value| self.texts_of(value).contains(&topic))
+        };
+        let mut sends = self.calls_of(&SENDS, lines);
+        // A send whose topic is in a variable may go to any.
+        sends.retain(|(_, call)| {
+            names(call, topic) || !written.iter().any(|other| names(call, other))
+        });
+        only(sends.into_iter().map(|(place, _)| place))
+    }
+
+    /// Returns the line that has committed offsets, or has marked them for a commit.
+    #[must_use]
+    pub fn commit(&self, lines: &Lines) -> Option<Place> {
+        only(self.calls_of(&COMMITS, lines).into_iter().map(|(place, _)| place))
+    }
+
+    /// Returns the error branches that have run in some lines, and not in the `known` ones.
+    fn new_error_branches(&self, lines: &Lines, known: &Lines) -> Vec<(FirstRun, Located<'_>)> {
+        let mut found = Vec::new();
+        for (path, outline) in &self.files {
+            let first_run = |lines: &Lines, block: &Block| block.first_run(lines.files.get(path)?);
+            for block in outline.blocks.iter().filter(|block| block.handling.is_some()) {
+                let run = first_run(lines, block).filter(|_| first_run(known, block).is_none());
+                found.extend(run.map(|run| (run, Located { file: path, block })));
+            }
+        }
+        found
+    }
+
+    /// Returns when a trial has run each error branch that no `known` trial has.
+    #[must_use]
+    pub fn times_of_new_error_branches(&self, trial: &Lines, known: &Lines) -> Vec<Instant> {
+        self.new_error_branches(trial, known).iter().map(|(run, _)| run.at).collect()
+    }
+
+    /// Returns the last error branch that has first run in some time of a failing trial, and not in
+    /// the runs without faults. One that raises its error again has not dropped anything.
+    #[must_use]
+    pub fn last_new_handler(
+        &self,
+        failing: &Lines,
+        normal: &Lines,
+        time: &RangeInclusive<Instant>,
+    ) -> Option<Place> {
+        let mut handlers = self.new_error_branches(failing, normal);
+        handlers.retain(|(run, Located { block, .. })| {
+            time.contains(&run.at) && block.handling == Some(Handling::Continues)
+        });
+        let (_, Located { file, block }) = handlers.into_iter().max_by_key(|(run, _)| *run)?;
+        Some(Place { file: file.into(), line: block.line })
+    }
+}

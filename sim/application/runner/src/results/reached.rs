@@ -1,0 +1,22 @@
+//! What a test has reached in the application's code.
+
+use seedlog_lines::{Place, Reach};
+use serde::{Deserialize, Serialize};
+
+/// A type of event that the code has a branch for, and that no input has had.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Untested {
+    pub field: String,
+    pub value: String,
+    pub place: Place,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Reached {
+    /// It is false for a plain start, and for the replay of a trial that had none.
+    pub has_probes: bool,
+    pub reach: Reach,
+    /// The variants of the inputs, as `--event-type` takes them.
+    pub event_types: Vec<String>,
+    pub untested: Vec<Untested>,
+}

@@ -1,0 +1,205 @@
+//! Adds inputs for the types of event that the application has branches for.
+//!
+//! The constants that guard those branches are tried in a short run. A type is kept if its branch
+//! has run and its input has had an output.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+use seedlog_judge::lines::Lines;
+use seedlog_lines::{EventType, HandlingCode, Program};
+
+use super::adapt::Attempt;
+use super::{Console, Search, SearchError, lock, scheduler};
+use crate::baseline::outputs_of;
+use crate::blind_spots::blind_spots;
+use crate::discovery::FirstRun;
+use crate::history::Destination;
+use crate::inputs::{Inputs, Variant, default_value_with};
+use crate::results::{Reached, Untested};
+use crate::spec::Test;
+use crate::trial::{Context, Finished, run_for_discovery};
+
+const MAX_TYPES: usize = 100;
+/// An input that the application fails on may block the later ones, which then get another run.
+const MAX_RUNS: usize = 4;
+
+/// The source of an application, and the part of it that a run has shown to handle inputs.
+pub struct Source {
+    pub program: Program,
+    pub code: HandlingCode,
+}
+
+impl Source {
+    /// `lines` are those of the run, and may include those of other trials.
+    pub fn new(test: &Test, normal: &Finished, lines: &Lines) -> Source {
+        let program = test.sources.program(lines);
+        let first_input = normal.history.inputs().iter().map(|trace| trace.written).min();
+        let code = first_input.map(|at| HandlingCode::new(&program, &normal.lines(), at));
+        Source { code: code.unwrap_or_default(), program }
+    }
+
+    /// Returns the types whose code has not run, each with the variant that would have it.
+    fn unreached(&self, context: &Context<'_>, lines: &Lines) -> Vec<(Variant, EventType<'_>)> {
+        let Context { test, inputs, .. } = *context;
+        let mut all = Vec::new();
+        for (topic, fields) in inputs.constant_fields() {
+            let topic = (inputs.topics() > 1).then(|| topic.clone());
+            let types = self.program.unreached_event_types(&fields, &self.code, lines).into_iter();
+            let public = types.filter(|it| test.redact(&it.field.value) == it.field.value);
+            all.extend(
+                public.map(|it| (Variant { topic: topic.clone(), field: it.field.clone() }, it)),
+            );
+        }
+        all
+    }
+
+    pub fn untested(&self, context: &Context<'_>, lines: &Lines) -> Vec<Untested> {
+        let mut untested: Vec<Untested> = Vec::new();
+        for (_, EventType { field, place, .. }) in self.unreached(context, lines) {
+            let new = Untested { field: field.path, value: field.value, place };
+            if !untested.contains(&new) {
+                untested.push(new);
+            }
+        }
+        untested
+    }
+}
+
+/// Returns whether the test may choose its inputs. Otherwise the user has listed them, or has rules
+/// that were written for them.
+fn has_generated_inputs(Context { test, inputs, .. }: &Context<'_>) -> bool {
+    let spec = &test.spec;
+    let is_listed = test.origins().iter().any(|topic| {
+        let format = spec.format_of_input(topic);
+        format.value.is_none() && format.value_options() > 0
+    });
+    let has_rules = spec.check.is_some()
+        || spec.filtered.is_some()
+        || !spec.one_of.is_empty()
+        || !test.queries.is_empty();
+    !is_listed && !has_rules && !inputs.is_fixed && !test.has_steps()
+}
+
+/// Returns the variants whose inputs have had an output, and have written only to known topics.
+fn delivered<'a>(test: &Test, inputs: &'a Inputs, trial: &Finished) -> Vec<&'a Variant> {
+    let traces = trial.history.inputs();
+    let topics_of = |input: usize| {
+        outputs_of(&traces[input]).into_keys().filter(|it| matches!(it, Destination::Topic(_)))
+    };
+    let mut known = BTreeSet::from_iter(test.outputs.iter().cloned().map(Destination::Topic));
+    let usual = (0..traces.len()).filter(|input| inputs.variant_of(*input).is_none());
+    known.extend(usual.flat_map(topics_of));
+    let mut variants = Vec::new();
+    for flow in FirstRun::with_outputs(trial, &test.outputs).flows {
+        let own = (0..traces.len()).filter(|input| *traces[*input].partition.topic == *flow.origin);
+        for (position, input) in own.enumerate() {
+            if flow.delivered.contains(&position) && topics_of(input).all(|it| known.contains(&it))
+            {
+                variants.extend(inputs.variant_of(input));
+            }
+        }
+    }
+    variants
+}
+
+/// Returns the variants to add to the inputs, with which `normal` was a run without faults.
+pub fn find(
+    context: &Context<'_>,
+    console: &Console<'_>,
+    normal: &Finished,
+) -> Result<Vec<Variant>, SearchError> {
+    let Context { test, inputs, .. } = *context;
+    let mut kept = Vec::new();
+    if !has_generated_inputs(context) {
+        return Ok(kept);
+    }
+    let lines = normal.lines();
+    let source = Source::new(test, normal, &lines);
+    let mut open = source.unreached(context, &lines);
+    open.truncate(MAX_TYPES);
+    // A schema may not allow a value.
+    open.retain(|(it, _)| inputs.with_variants(std::slice::from_ref(it), 0, test).is_ok());
+    for _ in 0..MAX_RUNS {
+        let variants = Vec::from_iter(open.iter().map(|(variant, _)| variant.clone()));
+        if variants.is_empty() || (console.is_interrupted)() {
+            break;
+        }
+        let inputs = &inputs.with_variants(&variants, inputs.topics(), test)?;
+        let context =
+            Context { inputs, records: false, first_write: &Mutex::new(None), ..*context };
+        let run =
+            |_: usize, is_aborted: &dyn Fn() -> bool| Ok(run_for_discovery(&context, is_aborted)?);
+        let trial = match scheduler::run_one(console, "trying other types of events", &run) {
+            Err(SearchError::Trial(fatal)) if !fatal.is_harmful() => break,
+            result => result?,
+        };
+        let delivered = delivered(test, inputs, &trial);
+        let lines = trial.lines();
+        let (reached, rest): (Vec<_>, _) = open.into_iter().partition(|(_, it)| it.has_run(&lines));
+        let may_be_blocked = reached.iter().any(|(variant, _)| !delivered.contains(&variant));
+        kept.extend(reached.into_iter().map(|(it, _)| it).filter(|it| delivered.contains(&it)));
+        open = if may_be_blocked { rest } else { Vec::new() };
+    }
+    Ok(kept)
+}
+
+/// Returns the test with a field that the application has looked for in the default value.
+pub fn with_missing_field(test: &Test, failed: &Finished) -> Option<Test> {
+    let format = test.spec.common_format();
+    if format.value_options() > 0 || test.spec.has_schema() || !test.spec.topic.is_empty() {
+        return None;
+    }
+    let lines = failed.lines();
+    let Source { program, code } = Source::new(test, failed, &lines);
+    let value = default_value_with(&program.missing_field(&code, &lines)?)?;
+    let mut test = test.clone();
+    test.spec.value = Some(value);
+    Some(test)
+}
+
+impl Search<'_> {
+    /// Returns an attempt with further types of events, unless those could not be judged as well.
+    pub(super) fn add_event_types(&self, first: Attempt) -> Result<Attempt, SearchError> {
+        let is_wanted =
+            !self.is_replay && !self.skipped.event_types && self.context.kafka.is_none();
+        let (Some(baseline), Some(normal)) = (&first.baseline, &first.results.sample) else {
+            return Ok(first);
+        };
+        if !is_wanted || !self.may_adapt() {
+            return Ok(first);
+        }
+        let context = &Context { inputs: &first.inputs, ..*self.context };
+        let test = context.test;
+        let added = find(context, self.console, &normal.trial)?;
+        if added.is_empty() || !self.may_adapt() {
+            return Ok(first);
+        }
+        let names = Vec::from_iter(added.iter().map(ToString::to_string)).join(", ");
+        (self.console.line)(&format!(
+            "the code has branches for other inputs; also sending {names}"
+        ));
+        let second =
+            self.try_inputs(first.inputs.with_variants(&added, first.inputs.count(), test)?)?;
+        let doubts = |baseline| blind_spots(baseline, &test.claims).len();
+        let is_judged = second.baseline.as_ref().is_some_and(|new| doubts(new) <= doubts(baseline));
+        if is_judged || lock(&self.monitor.finding).is_some() {
+            return Ok(second);
+        }
+        (self.console.line)("their outputs cannot be judged; continuing without them");
+        Ok(first)
+    }
+
+    /// Returns what all trials have reached. `normal` is a run without faults.
+    pub(super) fn reached(&self, normal: &Finished, lines: &Lines) -> Reached {
+        let Context { test, inputs, probes, .. } = *self.context;
+        let source = Source::new(test, normal, lines);
+        Reached {
+            has_probes: probes.is_some(),
+            reach: seedlog_lines::Reach::new(&source.program, &source.code, lines),
+            event_types: inputs.variants.iter().map(ToString::to_string).collect(),
+            // A bad record may run the code of a type, but only a regular input tests it.
+            untested: source.untested(self.context, &normal.lines()),
+        }
+    }
+}
