@@ -61,7 +61,7 @@ fn a_pass_names_what_it_has_not_reached() {
     assert!(lcov.contains(&format!("DA:{},1\n", line_of("\"debit\""))), "{lcov}");
     assert!(lcov.contains(&format!("DA:{},0\n", line_of("\"voided\""))), "{lcov}");
     let page = fs::read_to_string(directory.join("page.html")).unwrap();
-    assert!(page.contains("def void(event)") && !page.contains("<script>alert"));
+    assert!(page.contains("alert(1)") && !page.contains("<script>alert"));
     expect(run(directory, &["replay", "trials"]), 0, text);
 }
 
