@@ -23,6 +23,8 @@ pub struct EventType<'a> {
     pub field: Field,
     /// Where the program compares with the value.
     pub place: Place,
+    /// The name of the constant that has the value.
+    pub constant: Option<&'a str>,
     target: Located<'a>,
 }
 
@@ -65,6 +67,15 @@ impl<'a> Alternatives<'a> {
         texts.filter(is_plain).filter(|text| (1..=MAX_VALUE_BYTES).contains(&text.len())).collect()
     }
 
+    fn constant(&self, choice: &'a Choice, text: &str) -> Option<&'a str> {
+        choice.values.iter().find_map(|value| match value {
+            Value::Named { name, .. } if self.program.texts_of(value).contains(&text) => {
+                Some(name.as_str())
+            }
+            Value::Named { .. } | Value::Text(_) => None,
+        })
+    }
+
     fn target(&self, choice: &'a Choice) -> Option<Located<'a>> {
         match &choice.target {
             Target::Block(block) => Some(Located { file: self.file, block }),
@@ -85,7 +96,8 @@ impl<'a> Alternatives<'a> {
             self.texts(choice).contains(&field.value.as_str())
                 && self.target(choice).is_some_and(|target| {
                     let file = lines.files.get(target.file);
-                    code.has_block(target)
+                    let is_one_line = target.block.body.contains(&target.block.line);
+                    (code.has_block(target) || is_one_line)
                         && file.and_then(|it| target.block.first_run(it)).is_some()
                 })
         });
@@ -107,6 +119,7 @@ impl<'a> Alternatives<'a> {
                 types.extend(self.texts(choice).into_iter().map(|value| EventType {
                     field: Field { path: path.into(), value: value.into() },
                     place: Place { file: self.file.into(), line: choice.line },
+                    constant: self.constant(choice, value),
                     target,
                 }));
             }
@@ -144,7 +157,7 @@ impl Program {
     /// Returns a field that the inputs may lack: the program has compared it with constants, and
     /// has taken none of those branches.
     #[must_use]
-    pub fn missing_field(&self, code: &HandlingCode, lines: &Lines) -> Option<Field> {
+    pub fn missing_field(&self, code: &HandlingCode, lines: &Lines) -> Option<EventType<'_>> {
         self.alternatives().find_map(|alternatives| {
             let first = alternatives.choices[0];
             let is_relevant =
@@ -154,7 +167,7 @@ impl Program {
             let is_unreached =
                 |it: &&Choice| unreached.iter().any(|found| found.place.line == it.line);
             let is_unmatched = alternatives.choices.iter().all(is_unreached);
-            Some(unreached.into_iter().next().filter(|_| is_unmatched)?.field)
+            unreached.into_iter().next().filter(|_| is_unmatched)
         })
     }
 }

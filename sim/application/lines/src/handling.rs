@@ -2,6 +2,7 @@
 //!
 //! It begins with the functions in which a line first ran after the first input was sent, and adds
 //! those that they may call. So it leaves out the start, and the other features of a monolith.
+//! If a table or a framework has called such a function, its neighbors may be handlers too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -55,17 +56,36 @@ fn callees<'a>(outline: &'a Outline, lines: &RangeInclusive<u32>) -> Vec<Callee<
     called.chain(listed).collect()
 }
 
+/// Returns the functions that have not run, and that no code calls by name, if another such function
+/// of the file has handled an input.
+fn other_handlers(
+    outline: &Outline,
+    file: &FileLines,
+    called: &BTreeSet<&str>,
+    first_input: Instant,
+) -> Vec<RangeInclusive<u32>> {
+    let uncalled =
+        outline.blocks.iter().filter(|it| it.name().is_some_and(|name| !called.contains(name)));
+    let has_handler =
+        uncalled.clone().any(|it| it.first_run(file).is_some_and(|run| run.at >= first_input));
+    let others = uncalled.filter(|block| has_handler && block.has_run(file) == Some(false));
+    others.map(|block| block.body.clone()).collect()
+}
+
 impl HandlingCode {
     /// `normal` has the lines of a run without faults.
     #[must_use]
     pub fn new(program: &Program, normal: &Lines, first_input: Instant) -> HandlingCode {
         let mut pending: Vec<(&str, RangeInclusive<u32>)> = Vec::new();
+        let calls = program.files.values().flat_map(|outline| &outline.calls);
+        let called = BTreeSet::from_iter(calls.map(|call| call.name.as_str()));
         for (path, file) in &normal.files {
             let Some(outline) = program.files.get(path) else { continue };
             let probes = file.lines.0.iter();
             let new = probes.filter(|(_, run)| run.is_some_and(|run| run.at >= first_input));
             let ranges =
                 new.filter_map(|(line, _)| surroundings(outline, file, *line, first_input));
+            let ranges = ranges.chain(other_handlers(outline, file, &called, first_input));
             pending.extend(ranges.map(|range| (path.as_str(), range)));
         }
         // Only a name links a call to its function. A method that ran at the start, such as `run`,

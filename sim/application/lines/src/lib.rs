@@ -24,6 +24,7 @@ use std::path::PathBuf;
 pub use event_types::{EventType, Field};
 pub use handling::HandlingCode;
 pub use outline::Outline;
+pub use places::place_of_setting;
 pub use program::Program;
 pub use reach::{Item, Reach, ReachedFile};
 use serde::{Deserialize, Serialize};

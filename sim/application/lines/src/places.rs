@@ -1,9 +1,11 @@
 //! Finds the lines that a failure is about. If several lines may be meant, it names none.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use seedlog::time::Instant;
 use seedlog_judge::lines::{FirstRun, Lines};
+use seedlog_source_settings::{Input, Key, Relation, Value, scan};
 use seedlog_text::letters;
 
 use crate::Place;
@@ -53,6 +55,13 @@ const COMMITS: Methods = Methods {
     receivers: &["consumer", "message", "msg", "reader", "record", "batch"],
 };
 
+const STATEMENTS: Methods = Methods {
+    distinct: &["execute", "executemany", "executeupdate", "exec", "execcontext"],
+    common: &[],
+    receivers: &[],
+};
+const WRITING_STATEMENTS: [&str; 5] = ["insert", "update", "delete", "replace", "merge"];
+
 impl Methods {
     fn has(&self, call: &Call) -> bool {
         let name = letters(&call.name);
@@ -64,6 +73,23 @@ impl Methods {
 fn only<T: PartialEq>(mut items: impl Iterator<Item = T>) -> Option<T> {
     let first = items.next()?;
     items.all(|other| other == first).then_some(first)
+}
+
+/// Returns the line that sets a key for the only client that has it, or else creates that client.
+#[must_use]
+pub fn place_of_setting(files: &[Input], key: Key) -> Option<Place> {
+    let clients = scan(files, &BTreeMap::new()).clients;
+    let mut owners = clients.iter().filter(|client| client.role.keys().contains(&key));
+    // The files of a framework may have the setting.
+    let client = owners
+        .next()
+        .filter(|it| it.relation == Relation::Independent && owners.next().is_none())?;
+    let place = match client.settings.get(&key) {
+        Some(setting) if matches!(setting.value, Value::Unknown(_)) => return None,
+        Some(setting) => &setting.place,
+        None => &client.place,
+    };
+    Some(Place { file: place.file.clone(), line: place.line })
 }
 
 impl Program {
@@ -104,6 +130,23 @@ impl Program {
     #[must_use]
     pub fn commit(&self, lines: &Lines) -> Option<Place> {
         only(self.calls_of(&COMMITS, lines).into_iter().map(|(place, _)| place))
+    }
+
+    /// Returns the line that has run an SQL statement that writes, or the first of adjacent ones.
+    #[must_use]
+    pub fn sql_write(&self, lines: &Lines) -> Option<Place> {
+        let is_write = |text: &str| {
+            let keyword = text.split_whitespace().next().unwrap_or_default();
+            WRITING_STATEMENTS.iter().any(|known| keyword.eq_ignore_ascii_case(known))
+        };
+        let mut calls = self.calls_of(&STATEMENTS, lines);
+        calls.retain(|(_, call)| {
+            call.arguments.iter().flat_map(|it| self.texts_of(it)).any(is_write)
+        });
+        let are_adjacent = calls
+            .array_windows()
+            .all(|[(one, _), (next, _)]| one.file == next.file && next.line <= one.line + 1);
+        calls.into_iter().next().filter(|_| are_adjacent).map(|(place, _)| place)
     }
 
     /// Returns the error branches that have run in some lines, and not in the `known` ones.

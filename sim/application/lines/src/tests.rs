@@ -129,11 +129,11 @@ fn python_has_its_event_types_and_places() {
 #[test]
 fn a_field_that_the_inputs_lack_is_found() {
     let case = Case::new("app.py", &PYTHON.replace("publish(event) #i", "publish(event) #-"));
-    let field = case.program.missing_field(&case.code, &case.normal).unwrap();
+    let field = case.program.missing_field(&case.code, &case.normal).unwrap().field;
     assert_eq!((&*field.path, &*field.value), ("type", "charge"));
     let case = Case::new("app.py", PYTHON);
     let field = case.program.missing_field(&case.code, &case.normal);
-    assert_eq!(field, None);
+    assert!(field.is_none());
 }
 
 #[test]
@@ -150,6 +150,70 @@ SIDES = {"charge": "credit", "fee": "debit"} #s
 HANDLERS = {"charge": charge, Kind.REFUND.value: refund} #s"#,
     );
     assert_eq!(case.event_types("type", "charge"), ["payment.refund@8"]);
+}
+
+#[test]
+fn a_handler_that_nothing_calls_by_name_is_counted_with_its_neighbor() {
+    let case = Case::new(
+        "app.py",
+        r#"def connect(): #s
+    return Producer() #-
+@app.on("charge") #s
+def charge(event): #s
+    save(event) #i
+@app.on("refund") #s
+def refund(event): #s
+    save(event) #-
+if remote: #s
+    connect() #-"#,
+    );
+    assert_eq!(case.event_types("type", "charge"), ["refund@6"]);
+    assert_eq!(describe(&case.reach().functions), ["charge@4", "!refund@7"]);
+}
+
+#[test]
+fn a_write_has_a_place_unless_there_are_distant_ones() {
+    let source = r#"ADD = "INSERT INTO orders VALUES (?)" #s
+db.execute("CREATE TABLE orders (id)") #s
+db.execute(ADD, order) #i
+wait() #i
+db.execute("DELETE FROM carts") #-"#;
+    let case = Case::new("app.py", source);
+    assert_eq!(line(case.program.sql_write(&case.normal)), Some(3));
+    let case = Case::new("app.py", &source.replace("#-", "#i"));
+    assert_eq!(case.program.sql_write(&case.normal), None);
+}
+
+#[test]
+fn the_methods_of_an_object_are_event_types() {
+    let case = Case::new(
+        "app.js",
+        "const handlers = { #s
+  charge: async (event) => { await save(event) }, #i
+  async refund(event) {
+    await save(event) #-
+  },
+}",
+    );
+    assert_eq!(case.event_types("type", "charge"), ["refund@3"]);
+}
+
+#[test]
+fn prefixes_and_the_elements_of_a_constant_are_event_types() {
+    let case = Case::new(
+        "app.js",
+        "const CREDITED = new Set(['cancel', 'refund']) #s
+function handle(event) {
+  if (event.type === 'charge') { #i
+    save(event) #i
+  } else if (event.type.startsWith('return.')) { #-
+    save(event) #-
+  } else if (CREDITED.has(event.type)) { #-
+    save(event) #-
+  }
+}",
+    );
+    assert_eq!(case.event_types("type", "charge"), ["return.@5", "cancel@7", "refund@7"]);
 }
 
 #[test]

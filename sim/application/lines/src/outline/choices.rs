@@ -5,8 +5,23 @@ use seedlog_text::letters;
 
 use super::{Block, Kind, Statement, is, is_at};
 
-const COMPARISONS: [&str; 8] =
-    ["==", "is", "in", "equals", "equalsIgnoreCase", "EqualFold", "includes", "contains"];
+const COMPARISONS: [&str; 13] = [
+    "==",
+    "is",
+    "in",
+    "equals",
+    "equalsIgnoreCase",
+    "EqualFold",
+    "includes",
+    "contains",
+    "Contains",
+    "has",
+    "startsWith",
+    "startswith",
+    "HasPrefix",
+];
+/// These functions make a collection of their arguments.
+const COLLECTORS: [&str; 4] = ["of", "asList", "setOf", "listOf"];
 const NEGATIONS: [&str; 3] = ["!=", "!", "not"];
 const CONNECTIVES: [&str; 7] = ["if", "elif", "&&", "||", "and", "or", ";"];
 /// The string that follows one of these names a field.
@@ -128,7 +143,12 @@ fn of_entry(tokens: &[Token<'_>], colon: usize, blocks: &[Block]) -> Option<Choi
         Target::Function(value.last()?.text.into())
     } else {
         let is_handler = |it: &&Block| it.line == line && matches!(it.kind, Kind::Function(_));
-        Target::Block(blocks.iter().find(is_handler)?.clone())
+        let mut handler = blocks.iter().find(is_handler)?.clone();
+        // An entry is no statement, so a probe in its line belongs to the handler.
+        if handler.body.is_empty() && tokens[table].line < line {
+            handler.body = line..=line;
+        }
+        Target::Block(handler)
     };
     let values = match key {
         [word] if word.class == Class::Word && !word.text.starts_with(char::is_uppercase) => {
@@ -138,6 +158,48 @@ fn of_entry(tokens: &[Token<'_>], colon: usize, blocks: &[Block]) -> Option<Choi
     };
     let subject = vec![table.to_string()];
     Some(Choice { subject, key: None, values, line, is_condition: false, target })
+}
+
+/// Reads an entry such as `async refund(event) {},` in a table of handlers.
+fn of_method(tokens: &[Token<'_>], method: &Statement, block: &Block) -> Option<Choice> {
+    let table = tokens[method.header.start].parent.filter(|at| is(&tokens[*at], &["{"]))?;
+    let mut header = tokens[method.header.clone()].iter();
+    let has_key = header.any(|token| token.parent == Some(table) && is(token, &[":"]));
+    // Only the methods of an object have commas between them.
+    let is_listed = is_at(tokens, method.header.start.checked_sub(1), &[","])
+        || is_at(tokens, Some(method.body.end + 1), &[","]);
+    let name = block.name().filter(|_| is_listed && !has_key)?;
+    Some(Choice {
+        subject: vec![table.to_string()],
+        key: None,
+        values: vec![Value::Text(name.into())],
+        line: block.line,
+        is_condition: false,
+        target: Target::Block(block.clone()),
+    })
+}
+
+/// Reads a decorator such as `@on("refund")`, which adds the next function to a table.
+fn of_decorator(
+    tokens: &[Token<'_>],
+    at: usize,
+    statements: &[Statement],
+    blocks: &[Block],
+) -> Option<Choice> {
+    let is_name = |token: &&Token<'_>| token.class == Class::Word || is(token, &["."]);
+    let open = at + 1 + tokens[at + 1..].iter().take_while(is_name).count();
+    let close = tokens.get(open).filter(|it| is(it, &["("]) && it.line == tokens[at].line)?.partner;
+    let next = statements.iter().position(|statement| statement.body.start > close)?;
+    let name = tokens[at..open].iter().map(|token| token.text).collect();
+    blocks[next].name()?;
+    Some(Choice {
+        subject: vec![name],
+        key: None,
+        values: values_in(tokens.get(open + 1..close)?),
+        line: tokens[at].line,
+        is_condition: false,
+        target: Target::Block(blocks[next].clone()),
+    })
 }
 
 /// `blocks` has one for each statement.
@@ -150,6 +212,8 @@ pub(super) fn all(tokens: &[Token<'_>], statements: &[Statement], blocks: &[Bloc
         };
         if statement.kind == Kind::If {
             choices.extend(of_condition(header, block));
+        } else if block.name().is_some() {
+            choices.extend(of_method(tokens, statement, block));
         } else if statement.kind == Kind::Case
             && let Some(switch) = statements[..index].iter().rfind(encloses)
         {
@@ -170,6 +234,8 @@ pub(super) fn all(tokens: &[Token<'_>], statements: &[Statement], blocks: &[Bloc
     }
     let colons = (0..tokens.len()).filter(|at| is(&tokens[*at], &[":"]));
     choices.extend(colons.filter_map(|colon| of_entry(tokens, colon, blocks)));
+    let decorators = (0..tokens.len()).filter(|at| is(&tokens[*at], &["@"]));
+    choices.extend(decorators.filter_map(|at| of_decorator(tokens, at, statements, blocks)));
     choices.retain(|choice| !choice.values.is_empty());
     choices
 }
@@ -191,6 +257,22 @@ fn defined_name<'a>(tokens: &[Token<'a>], text: usize) -> Option<&'a str> {
     is_upper(name).then_some(name)
 }
 
+/// Returns the name of the collection that has a string, as in `NAMES = new Set(["one", "two"])`.
+fn collection_name<'a>(tokens: &[Token<'a>], text: usize) -> Option<&'a str> {
+    let bracket = tokens[text].parent?;
+    let before = &tokens[..bracket];
+    let is_list = is(&tokens[bracket], &["[", "{"])
+        || before.last().is_some_and(|token| is(token, &["="]) || is(token, &COLLECTORS));
+    let is_element = (bracket + 1 == text || is(&tokens[text - 1], &[","]))
+        && (tokens[bracket].partner == text + 1 || is_at(tokens, Some(text + 1), &[","]));
+    if !is_list || !is_element || is_key(tokens, text) {
+        return None;
+    }
+    let mut own_line = before.iter().rev().take_while(|token| token.line == tokens[bracket].line);
+    let operator = bracket - 1 - own_line.position(|token| is(token, &["="]))?;
+    defined_name(tokens, operator + 1).filter(|name| name.starts_with(char::is_uppercase))
+}
+
 pub(super) fn constants(tokens: &[Token<'_>]) -> Vec<Constant> {
     let mut constants = Vec::new();
     let mut owner = "";
@@ -198,7 +280,7 @@ pub(super) fn constants(tokens: &[Token<'_>]) -> Vec<Constant> {
         if token.class == Class::Word && is(&tokens[at - 1], &TYPE_KEYWORDS) {
             owner = token.text;
         } else if token.class == Class::Text
-            && let Some(name) = defined_name(tokens, at)
+            && let Some(name) = defined_name(tokens, at).or_else(|| collection_name(tokens, at))
         {
             let text = token.text.into();
             constants.push(Constant { name: name.into(), owner: owner.into(), text });

@@ -1,15 +1,24 @@
 //! Finds the places of a finding from the lines that its trial has run.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use seedlog::ids::TopicName;
 use seedlog_judge::lines::Lines;
 use seedlog_judge::trial::Finished;
+use seedlog_lines::place_of_setting;
+use seedlog_source_settings::{Input, Key};
 use serde::{Deserialize, Serialize};
 
 use super::{Origin, Place, Sender, Sources};
-use crate::diagnosis::{Diagnosis, RequestType};
+use crate::diagnosis::{Cause, Diagnosis, RequestType};
 use crate::history::Destination;
+
+const SETTINGS: [(Cause, Key); 3] = [
+    (Cause::Acks, Key::Acks),
+    (Cause::RetryWithoutIdempotence, Key::Idempotence),
+    (Cause::ReadUncommitted, Key::Isolation),
+];
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub enum Part {
@@ -17,6 +26,10 @@ pub enum Part {
     Handler,
     Send(TopicName),
     Commit,
+    /// An SQL statement for a database that only `--check` reads.
+    Write,
+    /// The name of a client's setting.
+    Setting(String),
 }
 
 /// A line, and its part in a failure.
@@ -24,6 +37,17 @@ pub enum Part {
 pub struct InvolvedLine {
     pub place: Place,
     pub part: Part,
+}
+
+/// Returns the setting that the fix of a cause changes.
+fn setting_of(cause: Cause, senders: &[Sender]) -> Option<Key> {
+    let commits_in_background = senders.iter().any(|sender| {
+        sender.request.kind == RequestType::Commit && matches!(sender.origin, Origin::Library(_))
+    });
+    if cause == Cause::CommitBeforeProcessing && commits_in_background {
+        return Some(Key::AutoCommit);
+    }
+    SETTINGS.into_iter().find(|(known, _)| *known == cause).map(|(_, key)| key)
 }
 
 /// Returns the lines that no stack can show, because no thread waits there. `senders` are those
@@ -67,6 +91,19 @@ pub fn involved_lines(
     }
     if requests.iter().any(|request| request.kind == RequestType::Commit) {
         add(program.commit(regular), Part::Commit);
+    }
+    let repeats_write = matches!(diagnosis.cause, Cause::NonIdempotentWrite | Cause::Zombie);
+    if repeats_write && history.calls().is_empty() && names.is_empty() {
+        add(program.sql_write(regular), Part::Write);
+    }
+    // A line that commits is the better place than the setting.
+    let is_explained = |key: &Key| *key == Key::AutoCommit && program.commit(regular).is_some();
+    if let Some(key) = setting_of(diagnosis.cause, senders).filter(|key| !is_explained(key)) {
+        let read = |name: &String| {
+            Some(Input { name: name.clone(), text: sources.read(Path::new(name))? })
+        };
+        let files = Vec::from_iter(failing.files.keys().filter_map(read));
+        add(place_of_setting(&files, key), Part::Setting(key.name().into()));
     }
     Some(lines)
 }

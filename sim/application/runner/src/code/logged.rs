@@ -18,6 +18,8 @@ use crate::logged_error::{self, Continuation, application_error, reports_error, 
 const MAX_DELAY: Duration = Duration::from_secs(2);
 /// The longest time that it takes to print one error with its stack trace.
 const MAX_ENTRY_TIME: Duration = Duration::from_millis(500);
+/// The longest time between the printing of a line and its entry in the log.
+const MAX_READ_DELAY: Duration = Duration::from_millis(50);
 const MIN_STACK_LINES: usize = 3;
 const MAX_ERRORS: usize = 2;
 const MAX_LINE_LENGTH: usize = 200;
@@ -161,7 +163,10 @@ impl<'a> TrialLog<'a> {
         }
         for (instance, times) in self.failures(input) {
             // An application may print its stack trace only once, and a long log is cut.
-            let mut found = times.iter().rev().filter_map(|at| self.error_after(instance, *at));
+            let mut found = times.iter().rev().filter_map(|at| {
+                let end = self.end_of_handling(input, *at).unwrap_or(Instant::FAR);
+                self.error_after(instance, *at..end.min(*at + MAX_DELAY))
+            });
             let last = found.next();
             errors
                 .extend(last.into_iter().chain(found).find(|entry| entry.place.is_some()).or(last));
@@ -169,10 +174,19 @@ impl<'a> TrialLog<'a> {
         errors
     }
 
-    fn error_after(&self, instance: &Name, failed_at: Instant) -> Option<&Entry<'a>> {
+    /// Returns when the application had gone on to later inputs, if it has committed this one after
+    /// a failure. A client may raise that failure again for those, in another line.
+    fn end_of_handling(&self, input: usize, failed_at: Instant) -> Option<Instant> {
+        let history = &self.trial.history;
+        let mut records = history.inputs()[input].records.iter().rev();
+        let commit = records.find_map(|record| history.commit_past(record))?;
+        (failed_at < commit.at).then(|| commit.at + MAX_READ_DELAY)
+    }
+
+    fn error_after(&self, instance: &Name, time: Range<Instant>) -> Option<&Entry<'a>> {
         let mut following = self.errors.iter().filter(|entry| {
             entry.first().process == *instance
-                && (failed_at..failed_at + MAX_DELAY).contains(&entry.first().at)
+                && time.contains(&entry.first().at)
                 && !entry.has(may_have_token)
         });
         // A client library may log the failure before the application does.

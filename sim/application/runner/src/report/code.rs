@@ -56,6 +56,8 @@ impl Lead {
             Part::Handler => " handles the error, and ran only with the fault".into(),
             Part::Send(topic) => format!(" sends to {topic}"),
             Part::Commit => " lets the offset be committed".into(),
+            Part::Write => " writes to the database".into(),
+            Part::Setting(name) => format!(" is where {name} is set, or left at its default"),
         };
         Lead::at(place, &what, finding)
     }

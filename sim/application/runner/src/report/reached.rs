@@ -63,6 +63,8 @@ fn describe_unrecorded(reason: &Unrecorded) -> String {
 fn why_unknown(reached: &Reached, clock: ClockKind) -> &'static str {
     if !reached.has_probes {
         "a plain start records no lines"
+    } else if reached.has_lines {
+        "no line of your source first ran for an input, so a library may handle them"
     } else if clock.is_simulated() {
         "lines are recorded for Python, Node.js, the JVM and Go, with their source in the \
          repository"

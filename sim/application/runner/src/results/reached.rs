@@ -15,6 +15,8 @@ pub struct Untested {
 pub struct Reached {
     /// It is false for a plain start, and for the replay of a trial that had none.
     pub has_probes: bool,
+    /// Whether any file of the project had probes.
+    pub has_lines: bool,
     pub reach: Reach,
     /// The variants of the inputs, as `--event-type` takes them.
     pub event_types: Vec<String>,

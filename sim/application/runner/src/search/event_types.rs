@@ -17,6 +17,7 @@ use crate::discovery::FirstRun;
 use crate::history::Destination;
 use crate::inputs::{Inputs, Variant, default_value_with};
 use crate::results::{Reached, Untested};
+use crate::secrets::{HIDDEN, is_secret_constant};
 use crate::spec::Test;
 use crate::trial::{Context, Finished, run_for_discovery};
 
@@ -41,14 +42,13 @@ impl Source {
 
     /// Returns the types whose code has not run, each with the variant that would have it.
     fn unreached(&self, context: &Context<'_>, lines: &Lines) -> Vec<(Variant, EventType<'_>)> {
-        let Context { test, inputs, .. } = *context;
+        let inputs = context.inputs;
         let mut all = Vec::new();
         for (topic, fields) in inputs.constant_fields() {
             let topic = (inputs.topics() > 1).then(|| topic.clone());
             let types = self.program.unreached_event_types(&fields, &self.code, lines).into_iter();
-            let public = types.filter(|it| test.redact(&it.field.value) == it.field.value);
             all.extend(
-                public.map(|it| (Variant { topic: topic.clone(), field: it.field.clone() }, it)),
+                types.map(|it| (Variant { topic: topic.clone(), field: it.field.clone() }, it)),
             );
         }
         all
@@ -56,14 +56,21 @@ impl Source {
 
     pub fn untested(&self, context: &Context<'_>, lines: &Lines) -> Vec<Untested> {
         let mut untested: Vec<Untested> = Vec::new();
-        for (_, EventType { field, place, .. }) in self.unreached(context, lines) {
-            let new = Untested { field: field.path, value: field.value, place };
+        for (_, found) in self.unreached(context, lines) {
+            let value =
+                if may_be_secret(context.test, &found) { HIDDEN.into() } else { found.field.value };
+            let new = Untested { field: found.field.path, value, place: found.place };
             if !untested.contains(&new) {
                 untested.push(new);
             }
         }
         untested
     }
+}
+
+/// An input appears in reports and replay files, so it never gets such a value.
+fn may_be_secret(test: &Test, EventType { field, constant, .. }: &EventType<'_>) -> bool {
+    test.redact(&field.value) != field.value || is_secret_constant(*constant, &field.value)
 }
 
 /// Returns whether the test may choose its inputs. Otherwise the user has listed them, or has rules
@@ -117,6 +124,7 @@ pub fn find(
     let lines = normal.lines();
     let source = Source::new(test, normal, &lines);
     let mut open = source.unreached(context, &lines);
+    open.retain(|(_, found)| !may_be_secret(test, found));
     open.truncate(MAX_TYPES);
     // A schema may not allow a value.
     open.retain(|(it, _)| inputs.with_variants(std::slice::from_ref(it), 0, test).is_ok());
@@ -152,7 +160,8 @@ pub fn with_missing_field(test: &Test, failed: &Finished) -> Option<Test> {
     }
     let lines = failed.lines();
     let Source { program, code } = Source::new(test, failed, &lines);
-    let value = default_value_with(&program.missing_field(&code, &lines)?)?;
+    let found = program.missing_field(&code, &lines).filter(|it| !may_be_secret(test, it))?;
+    let value = default_value_with(&found.field)?;
     let mut test = test.clone();
     test.spec.value = Some(value);
     Some(test)
@@ -196,6 +205,7 @@ impl Search<'_> {
         let source = Source::new(test, normal, lines);
         Reached {
             has_probes: probes.is_some(),
+            has_lines: !lines.files.is_empty(),
             reach: seedlog_lines::Reach::new(&source.program, &source.code, lines),
             event_types: inputs.variants.iter().map(ToString::to_string).collect(),
             // A bad record may run the code of a type, but only a regular input tests it.

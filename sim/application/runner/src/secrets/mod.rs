@@ -38,6 +38,7 @@ pub use self::named::is_secret_field;
 use self::names::{Sensitivity, is_public_value};
 pub use self::names::{names_certain_secret, names_secret};
 pub use self::passwords::UnreadableFile;
+pub use self::source::is_secret_constant;
 use self::text::Source;
 
 /// What is shown instead of a secret.

@@ -3,8 +3,10 @@
 //! Nothing shows that the last argument of `connect(url, "shop", "letmein")` is a password. So each
 //! string literal counts as one, unless its place or its content shows that it is something else.
 
+use seedlog_text::{letters, words};
+
 use super::detector::places_in;
-use super::names::{Sensitivity, is_public_value};
+use super::names::{Sensitivity, is_public_value, names_certain_secret, names_secret};
 use super::text::is_in_name;
 use super::{MIN_LENGTH, named};
 use crate::text::is_listed;
@@ -62,7 +64,34 @@ fn is_public(before: &str, literal: &str, after: &str) -> bool {
     let names_field = is_name && (is_index || is_key);
     let is_message_or_topic = has_public_argument && !named::is_random(literal);
     let is_sql = is_listed(SQL_STARTS, &first_word.to_ascii_lowercase());
-    is_common || names_field || is_message_or_topic || is_sql
+    let assigned = before.strip_suffix([':', '=']).map(|code| last_name(code.trim_end()));
+    let is_topic = assigned.is_some_and(|name| name.eq_ignore_ascii_case("topic"))
+        && !named::is_random(literal);
+    is_common || names_field || is_message_or_topic || is_topic || is_sql || literal == "__main__"
+}
+
+/// Returns whether a string that the code compares a field with may be a secret, and not the name of
+/// a type. `name` is that of its constant.
+pub fn is_secret_constant(name: Option<&str>, value: &str) -> bool {
+    // The constant `RESET_PASSWORD = "user.reset-password"` only repeats its name.
+    let has_secret_name =
+        name.is_some_and(|name| names_secret(name) && !letters(value).contains(&letters(name)));
+    // The name of a type may have a version, such as `V2`.
+    let mut parts = value.split(|character: char| !character.is_alphanumeric());
+    let has_random_part =
+        parts.any(|part| named::is_random(part) && part.matches(char::is_numeric).count() > 1);
+    has_secret_name || has_random_part || !places_in(value).is_empty()
+}
+
+/// Returns the numbers that some code assigns to the name of a secret.
+fn numbers_in(code: &str) -> impl Iterator<Item = &str> {
+    code.match_indices(['=', ':']).filter_map(|(at, _)| {
+        let name = last_name(code[..at].trim_end_matches([' ', '=', '!', ':']));
+        let is_secret =
+            names_certain_secret(name) || words(name).last().is_some_and(|word| word == "pin");
+        let value = code[at + 1..].trim_start();
+        value.split(|next: char| !next.is_ascii_digit()).next().filter(|_| is_secret)
+    })
 }
 
 /// Returns what follows the name of a secret in a comment.
@@ -75,10 +104,13 @@ fn in_comment(text: &str) -> Option<&str> {
     Some(text[end..].trim())
 }
 
-/// Returns the generated keys in some code. An argument such as `key=order.id` is none.
+/// Returns the generated keys and the secret numbers in some code.
+/// An argument such as `key=order.id` is none.
 fn keys_in(code: &str) -> impl Iterator<Item = &str> {
     let words = code.split(|character: char| character.is_whitespace() || character == '=');
-    words.flat_map(|word| places_in(word).into_iter().map(|place| &word[place]))
+    words
+        .flat_map(|word| places_in(word).into_iter().map(|place| &word[place]))
+        .chain(numbers_in(code))
 }
 
 /// `is_code` is false within a comment or a string, which may quote code but has no comments.
@@ -128,4 +160,24 @@ pub fn secrets(code: &str) -> Vec<&str> {
     add_secrets(code, true, &mut secrets);
     secrets.retain(|secret| !named::is_public(secret));
     secrets
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{is_secret_constant, secrets};
+
+    #[test]
+    fn a_constant_is_a_secret_by_its_name_or_its_digits() {
+        assert!(is_secret_constant(Some("ADMIN_PASSWORD"), "wintermute"));
+        assert!(is_secret_constant(Some("PARTNER"), "Zq8vN3xLp0RtY7wKe2Hs"));
+        assert!(is_secret_constant(None, "wintermute42"));
+        assert!(!is_secret_constant(Some("RESET_PASSWORD"), "user.reset-password"));
+        assert!(!is_secret_constant(None, "OrderCreatedV2"));
+    }
+
+    #[test]
+    fn a_topic_stays_and_a_secret_number_does_not() {
+        let code = "send({ topic: 'invoices', user: 'margaret' }); pin = 83920175; limit = 50000";
+        assert_eq!(secrets(code), ["margaret", "83920175"]);
+    }
 }

@@ -15,11 +15,13 @@ const MAGIC: u32 = 0xffff_fff1;
 const INSTRUCTION_SIZE: usize = 6;
 const FUNCTION_COUNT: usize = 8;
 const TEXT_START: usize = 24;
+const FUNCTION_NAMES: usize = 32;
 const UNITS: usize = 40;
 const FILE_NAMES: usize = 48;
 const SEQUENCES: usize = 56;
 const FUNCTIONS: usize = 64;
 /// Offsets in the entry of a function.
+const NAME: usize = 4;
 const FILE_SEQUENCE: usize = 20;
 const LINE_SEQUENCE: usize = 24;
 const UNIT: usize = 32;
@@ -67,6 +69,7 @@ struct Span {
 struct Table<'a> {
     instruction_size: u64,
     count: usize,
+    function_names: &'a [u8],
     units: &'a [u8],
     file_names: &'a [u8],
     sequences: &'a [u8],
@@ -79,6 +82,7 @@ impl<'a> Table<'a> {
         bytes.starts_with(&MAGIC.to_le_bytes()).then_some(Table {
             instruction_size: u64::from(*bytes.get(INSTRUCTION_SIZE)?),
             count: word(bytes, FUNCTION_COUNT)?.try_into().ok()?,
+            function_names: part(FUNCTION_NAMES)?,
             units: part(UNITS)?,
             file_names: part(FILE_NAMES)?,
             sequences: part(SEQUENCES)?,
@@ -113,18 +117,22 @@ impl<'a> Table<'a> {
     /// Returns the names of the files that are neither in a library nor generated, by position.
     fn own_files(&self) -> Option<BTreeMap<usize, &'a str>> {
         let mut names = BTreeMap::new();
+        let mut main_file = None;
         for function in self.all_functions() {
             let first = self.spans(function, FILE_SEQUENCE).next();
             let Some(at) = first.and_then(|span| self.file(function, span)) else { continue };
+            if self.function_names.get(offset(function, NAME)?..)?.starts_with(b"main.main\0") {
+                main_file = Some(at);
+            }
             if let std::collections::btree_map::Entry::Vacant(entry) = names.entry(at) {
                 let name = CStr::from_bytes_until_nul(self.file_names.get(at..)?).ok()?;
                 entry.insert(name.to_str().unwrap_or_default());
             }
         }
         let standard = names.values().find_map(|name| name.strip_suffix(RUNTIME_FILE))?;
-        // With -trimpath, a file's name begins with its package. The linker puts `main` last.
+        // With -trimpath, a file's name begins with its package.
         let root = |name: &'a str| name.split('/').next().unwrap_or(name);
-        let main = names.values().rfind(|name| name.ends_with(".go")).map(|name| root(name));
+        let main = main_file.map(|at| root(names[&at]));
         names.retain(|_, name| {
             let is_standard = match standard {
                 "" => !root(name).contains('.') && Some(root(name)) != main,
