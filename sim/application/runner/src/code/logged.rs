@@ -58,6 +58,14 @@ impl<'a> Entry<'a> {
         self.notes.iter().any(|note| is_match(&note.message))
     }
 
+    /// Messages that begin like the first one are its repetitions, and no frames.
+    fn has_stack(&self) -> bool {
+        let first_word = self.first().message.split_whitespace().next();
+        let lines = self.lines().into_iter();
+        1 + lines.filter(|line| line.split_whitespace().next() != first_word).count()
+            >= MIN_STACK_LINES
+    }
+
     fn lines(&self) -> Vec<&str> {
         self.notes.iter().map(|note| note.message.as_str()).collect()
     }
@@ -215,7 +223,7 @@ impl<'a> TrialLog<'a> {
     pub fn uncaught_error(&self, exit: &Event) -> Option<(String, Option<Place>)> {
         let entry = self.errors.iter().rfind(|entry| {
             let Note { process, at, .. } = entry.first();
-            let has_stack = entry.place.is_some() || entry.notes.len() >= MIN_STACK_LINES;
+            let has_stack = entry.place.is_some() || entry.has_stack();
             process == exit.instance.name() && *at + MAX_DELAY >= exit.at && has_stack
         })?;
         Some((application_error(&entry.lines())?, entry.place.clone()))
