@@ -24,7 +24,10 @@ const FUNCTIONS: usize = 64;
 const NAME: usize = 4;
 const FILE_SEQUENCE: usize = 20;
 const LINE_SEQUENCE: usize = 24;
+const OPTIONAL_SEQUENCE_COUNT: usize = 28;
 const UNIT: usize = 32;
+/// This is the second of the optional sequences. Its value changes at calls.
+const STACK_MAP_SEQUENCE: usize = 48;
 /// Since Go 1.26, only this field of `moduledata` has the start of the text.
 const MODULE_TEXT_START: usize = 176;
 /// A file that every program has, in the standard library.
@@ -157,7 +160,13 @@ impl<'a> Table<'a> {
             // The lines of inlined functions are in other files.
             let files = Vec::from_iter(self.spans(function, FILE_SEQUENCE));
             let entry = text_start + u64::try_from(offset(function, 0)?).ok()?;
-            for Span { start, value } in self.spans(function, LINE_SEQUENCE) {
+            let lines = Vec::from_iter(self.spans(function, LINE_SEQUENCE));
+            // A jump may lead past the first instruction of a line, so its calls count too.
+            let has_stack_maps = offset(function, OPTIONAL_SEQUENCE_COUNT)? >= 2;
+            let calls = has_stack_maps.then(|| self.spans(function, STACK_MAP_SEQUENCE));
+            for Span { start, .. } in lines.iter().copied().chain(calls.into_iter().flatten()) {
+                let value =
+                    lines.iter().rfind(|line| line.start <= start).map_or(0, |line| line.value);
                 let span = files.iter().rfind(|file| file.start <= start);
                 if let Some(file) = span.copied().and_then(index_of).filter(|_| value > 0) {
                     own.lines.insert(entry + start, Line { file, number: value });
