@@ -56,8 +56,8 @@ fn callees<'a>(outline: &'a Outline, lines: &RangeInclusive<u32>) -> Vec<Callee<
     called.chain(listed).collect()
 }
 
-/// Returns the functions that have not run, and that no code calls by name, if another such function
-/// of the file has handled an input.
+/// Returns the functions that have not run, and that no code calls by name, if another such
+/// function of the file has handled an input.
 fn other_handlers(
     outline: &Outline,
     file: &FileLines,

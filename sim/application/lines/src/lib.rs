@@ -38,6 +38,8 @@ pub const PROBE_FILES: [(&str, &[u8]); 4] = [
 ];
 pub const NODE_PROBES: &str = "lines.cjs";
 pub const JAVA_AGENT: &str = "agent.jar";
+/// The name of the directories that probes write to. Their files are not the application's.
+pub const PROBE_DIRECTORY: &str = "seedlog-lines";
 
 /// Tells the probes which code is the application's own.
 #[derive(Clone, Default)]

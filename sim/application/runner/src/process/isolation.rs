@@ -4,9 +4,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use seedlog_isolation::{FileRules, Files};
+use seedlog_lines::PROBE_DIRECTORY;
 use seedlog_scheduler::controller;
 
-use super::{PROBE_DIRECTORY, ProcessError, Workspace};
+use super::{ProcessError, Workspace};
 use crate::history::RefusedWrite;
 use crate::spec::{Isolation, Test};
 

@@ -51,7 +51,7 @@ pub use self::environment::{InImage, Parameters, preset_variables};
 use self::error::CommandFailure;
 pub use self::error::ProcessError;
 pub use self::group::Group;
-pub use self::hooks::{AgentPorts, Hooks, PROBE_DIRECTORY};
+pub use self::hooks::{AgentPorts, Hooks};
 pub use self::input_errors::InputErrors;
 pub use self::isolation::{is_internal_file, refused_write};
 pub use self::log::Log;

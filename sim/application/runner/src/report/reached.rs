@@ -69,8 +69,8 @@ fn why_unknown(reached: &Reached, clock: ClockKind) -> &'static str {
         "lines are recorded for Python, Node.js, the JVM and Go, with their source in the \
          repository"
     } else {
-        "with the real clock, lines are recorded for Python, Node.js and the JVM, with their source \
-         in the repository"
+        "with the real clock, lines are recorded for Python, Node.js and the JVM, with their \
+         source in the repository"
     }
 }
 

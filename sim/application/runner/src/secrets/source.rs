@@ -70,8 +70,8 @@ fn is_public(before: &str, literal: &str, after: &str) -> bool {
     is_common || names_field || is_message_or_topic || is_topic || is_sql || literal == "__main__"
 }
 
-/// Returns whether a string that the code compares a field with may be a secret, and not the name of
-/// a type. `name` is that of its constant.
+/// Returns whether a string that the code compares a field with may be a secret, and not the name
+/// of a type. `name` is that of its constant.
 pub fn is_secret_constant(name: Option<&str>, value: &str) -> bool {
     // The constant `RESET_PASSWORD = "user.reset-password"` only repeats its name.
     let has_secret_name =

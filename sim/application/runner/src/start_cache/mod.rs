@@ -12,11 +12,11 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{fs, io};
 
+use seedlog_lines::PROBE_DIRECTORY;
 use seedlog_scheduler::controller;
 use tracing::info;
 
 use self::command::{Application, JarArgument};
-use crate::process::PROBE_DIRECTORY;
 use crate::spec::Test;
 
 /// The name of the copy in the directory of a trial.

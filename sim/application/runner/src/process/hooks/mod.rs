@@ -10,7 +10,6 @@ use std::process::Command;
 use seedlog_judge::trial::Runtime;
 use seedlog_lines::Probes;
 
-pub use self::probes::PROBE_DIRECTORY;
 use super::{Parameters, ProcessError, port};
 
 const PYTHON_HOOK: &str = "sitecustomize.py";

@@ -8,15 +8,13 @@ use std::process::Command;
 
 use seedlog::time::Instant;
 use seedlog_judge::lines::Lines;
-use seedlog_lines::{JAVA_AGENT, NODE_PROBES, PROBE_FILES, Probes, log};
+use seedlog_lines::{JAVA_AGENT, NODE_PROBES, PROBE_DIRECTORY, PROBE_FILES, Probes, log};
 use seedlog_scheduler::LINES_VARIABLE;
 
 use super::write;
 use crate::process::environment::java_path;
 use crate::process::{Parameters, ProcessError};
 
-/// The name of the directories that probes write to. Their files are not the application's.
-pub const PROBE_DIRECTORY: &str = "seedlog-lines";
 const PYTHON_PACKAGES: &str = "python-packages";
 const JVM_PACKAGES: &str = "jvm-packages";
 
