@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::{Row, number};
 use crate::clock::ClockKind;
 use crate::results::{Reached, Untested};
+use crate::secrets::HIDDEN;
 
 /// The most places that a row lists. The page and the JSON have all.
 const MAX_PLACES: usize = 3;
@@ -103,7 +104,11 @@ pub fn type_rows(Reached { event_types, untested, .. }: &Reached) -> Vec<Row> {
     }
     for types in untested.chunk_by(|one, next| one.field == next.field) {
         let Untested { field, place, .. } = &types[0];
-        let values = listed(types.iter().map(|untested| untested.value.clone()), MAX_TYPES);
+        let mut values = Vec::from_iter(types.iter().map(|untested| untested.value.clone()));
+        if values.extract_if(.., |value| value == HIDDEN).count() > 0 {
+            values.push("a value that may be a secret".into());
+        }
+        let values = listed(values, MAX_TYPES);
         let text = format!(
             "the code at {place} also handles inputs whose {field} is {values}; add a valid one of \
              each with --event-type or --input-file"

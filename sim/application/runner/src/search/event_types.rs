@@ -70,7 +70,8 @@ impl Source {
 
 /// An input appears in reports and replay files, so it never gets such a value.
 fn may_be_secret(test: &Test, EventType { field, constant, .. }: &EventType<'_>) -> bool {
-    test.redact(&field.value) != field.value || is_secret_constant(*constant, &field.value)
+    test.redact(&field.value) != field.value
+        || is_secret_constant(&field.path, *constant, &field.value)
 }
 
 /// Returns whether the test may choose its inputs. Otherwise the user has listed them, or has rules

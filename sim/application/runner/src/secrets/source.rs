@@ -18,6 +18,13 @@ const MULTILINE_QUOTES: usize = 3;
 const PUBLIC_FIRST_ARGUMENTS: &str = "produce send publish subscribe producerrecord get getenv \
     getstring getproperty put setproperty print println printf log debug info warn warning \
     errorf fatal fatalf panic require import";
+/// The last words of the fields whose value is one of a few alternatives.
+const CHOICE_FIELDS: &str = "type kind event action op operation command cmd method status state \
+    step stage phase mode channel source category class reason result outcome priority severity \
+    level tier plan currency country region locale language format schema version entity \
+    resource table topic subject";
+/// These may follow such a word, as in `eventName` or `__TypeId__`.
+const SUFFIXES: &str = "id name code";
 const SQL_STARTS: &str = "select insert update delete with merge call create alter from where \
     values set on and returning";
 
@@ -70,17 +77,24 @@ fn is_public(before: &str, literal: &str, after: &str) -> bool {
     is_common || names_field || is_message_or_topic || is_topic || is_sql || literal == "__main__"
 }
 
-/// Returns whether a string that the code compares a field with may be a secret, and not the name
-/// of a type. `name` is that of its constant.
-pub fn is_secret_constant(name: Option<&str>, value: &str) -> bool {
-    // The constant `RESET_PASSWORD = "user.reset-password"` only repeats its name.
-    let has_secret_name =
-        name.is_some_and(|name| names_secret(name) && !letters(value).contains(&letters(name)));
+/// Returns whether a string that the code compares a field with may be a secret. `name` is that of
+/// its constant.
+///
+/// A password can be any word, so a value counts as one unless something shows that it is one of a
+/// few known alternatives: the name of the field, or a constant that only repeats it, as
+/// `RESET_PASSWORD = "user.reset-password"` does.
+pub fn is_secret_constant(field: &str, name: Option<&str>, value: &str) -> bool {
+    let repeats_name = name.is_some_and(|name| letters(value).contains(&letters(name)));
+    let has_secret_name = name.is_some_and(names_secret) && !repeats_name;
+    let mut last_words =
+        words(field).into_iter().rev().skip_while(|word| is_listed(SUFFIXES, word));
+    let is_choice = last_words.next().is_some_and(|word| is_listed(CHOICE_FIELDS, &word));
+    let is_alternative = is_choice || repeats_name || value.len() < MIN_LENGTH;
     // The name of a type may have a version, such as `V2`.
     let mut parts = value.split(|character: char| !character.is_alphanumeric());
     let has_random_part =
         parts.any(|part| named::is_random(part) && part.matches(char::is_numeric).count() > 1);
-    has_secret_name || has_random_part || !places_in(value).is_empty()
+    !is_alternative || has_secret_name || has_random_part || !places_in(value).is_empty()
 }
 
 /// Returns the numbers that some code assigns to the name of a secret.
@@ -167,12 +181,18 @@ mod tests {
     use super::{is_secret_constant, secrets};
 
     #[test]
-    fn a_constant_is_a_secret_by_its_name_or_its_digits() {
-        assert!(is_secret_constant(Some("ADMIN_PASSWORD"), "wintermute"));
-        assert!(is_secret_constant(Some("PARTNER"), "Zq8vN3xLp0RtY7wKe2Hs"));
-        assert!(is_secret_constant(None, "wintermute42"));
-        assert!(!is_secret_constant(Some("RESET_PASSWORD"), "user.reset-password"));
-        assert!(!is_secret_constant(None, "OrderCreatedV2"));
+    fn a_constant_is_a_secret_unless_it_is_one_of_a_few_alternatives() {
+        for field in ["code", "user.name", "coupon", "id"] {
+            assert!(is_secret_constant(field, None, "wintermute"), "{field}");
+            assert!(is_secret_constant(field, Some("PARTNER"), "WINTERMUTE"), "{field}");
+            assert!(!is_secret_constant(field, Some("RESET_PASSWORD"), "user.reset-password"));
+        }
+        for field in ["type", "order.eventName", "headers.__TypeId__"] {
+            assert!(!is_secret_constant(field, None, "OrderCreatedV2"), "{field}");
+            assert!(is_secret_constant(field, Some("ADMIN_PASSWORD"), "wintermute"));
+            assert!(is_secret_constant(field, Some("PARTNER"), "Zq8vN3xLp0RtY7wKe2Hs"));
+            assert!(is_secret_constant(field, None, "wintermute42"));
+        }
     }
 
     #[test]
