@@ -47,13 +47,21 @@ pub fn command(args: &InitArgs) -> Result<u8, CommandError> {
     } else {
         "run `sim test`".into()
     };
+    let tests = if written.has_unused_tests && !is_complete {
+        format!(
+            "or:      remove {files}, and let `sim init --tests COMMAND` learn from your tests\n"
+        )
+    } else {
+        String::new()
+    };
     let Written { text, starts, effects, .. } = written;
     let last_run = effects.map_or_else(String::new, |mut effects| {
         add_log(&mut effects);
         effects.text()
     });
-    let text =
-        format!("\n{text}\n{last_run}wrote:   {files}\nstarts:  {starts}\nnext:    {next}\n");
+    let text = format!(
+        "\n{text}\n{last_run}wrote:   {files}\nstarts:  {starts}\nnext:    {next}\n{tests}"
+    );
     let output = Output { json: false, junit: None, html: None };
     Ok(output.write(CommandReport::new(verdict, text, Value::Null))?)
 }

@@ -128,6 +128,22 @@ impl Draft {
         &mut self.tables[index]
     }
 
+    /// Creates those of some files that the lines with a key name, and puts their paths there.
+    pub fn add_files(
+        &mut self,
+        key: &str,
+        files: &BTreeMap<String, String>,
+        path_for: &dyn Fn(&str) -> String,
+    ) {
+        let tables = self.tables.iter_mut().chain([&mut self.test]);
+        for line in tables.flat_map(|table| &mut table.lines).filter(|line| line.key == key) {
+            if let Some((name, text)) = line.value.as_str().and_then(|it| files.get_key_value(it)) {
+                self.files.insert(path_for(name), text.clone());
+                line.value = path_for(name).into();
+            }
+        }
+    }
+
     /// Returns the key of a line that the user has to enable before the test can hold.
     pub fn disabled_key(&self) -> Option<String> {
         self.test.lines.iter().find(|line| line.is_disabled).map(|line| line.key.clone())

@@ -3,26 +3,29 @@
 #![expect(clippy::disallowed_types, reason = "the secrets grow while the output is hidden")]
 
 use std::cell::RefCell;
-use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::Path;
 
 use seedlog_runner::{
-    Console, Effects, FirstRun, FirstRunError, Spec, Test, first_run, image_variables,
+    Console, Effects, FirstRun, FirstRunError, IntegrationTests, SecretDetector, Spec, Test,
+    first_run, image_variables,
 };
 
 use crate::compose::{Model, Project};
-use crate::draft::{Draft, marked_line};
+use crate::draft::marked_line;
 use crate::error::Error;
+use crate::files::{Scratch, isolation_of, save, unused_path, write_error};
 use crate::hints::spring::Spring;
 use crate::interview::Interview;
+use crate::log::{Log, last_lines};
 use crate::options::Options;
 use crate::planner::Planner;
 use crate::progress::with_progress;
+use crate::recorded::Recorded;
 use crate::setup::Context;
 use crate::terminal::Terminal;
 use crate::text::inert;
-use crate::{scan, secrets};
+use crate::{integration, scan, secrets};
 
 #[derive(Debug)]
 #[non_exhaustive]
@@ -36,60 +39,10 @@ pub struct Written {
     /// The key of a line that is a comment, and keeps the test from holding.
     pub disabled_key: Option<String>,
     pub starts: usize,
+    /// Whether the repository has integration tests that were not used.
+    pub has_unused_tests: bool,
     /// What the last run has shown, if no input has had an output.
     pub effects: Option<Effects>,
-}
-
-/// A private directory for the files of one run, which may have the secrets of the command line.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn new() -> Result<Scratch, Error> {
-        let stem = std::env::temp_dir().join(format!("seedlog-init-{}", std::process::id()));
-        let path = PathBuf::from(unused_path(&stem.display().to_string(), "draft"));
-        create_private_directory(&path)?;
-        Ok(Scratch(path))
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
-
-fn write_error(path: &Path, error: io::Error) -> Error {
-    Error::Write { path: path.into(), error }
-}
-
-fn unused_path(stem: &str, name: &str) -> String {
-    let numbered = (2..).map(|number| format!("{stem}-{number}-{name}"));
-    let mut paths = std::iter::once(format!("{stem}-{name}")).chain(numbered);
-    paths.find(|path| fs::symlink_metadata(path).is_err()).unwrap_or_default()
-}
-
-fn create_private_directory(path: &Path) -> Result<(), Error> {
-    let mut builder = fs::DirBuilder::new();
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder.create(path).map_err(|error| write_error(path, error))
-}
-
-fn create(path: &Path, text: &str) -> Result<(), Error> {
-    let missing = path.parent().filter(|parent| *parent != Path::new("") && !parent.exists());
-    missing.map_or(Ok(()), create_private_directory)?;
-    let written = File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
-    written.map_err(|error| write_error(path, error))
-}
-
-fn save(path: &Path, text: &str, draft: &Draft) -> Result<(), Error> {
-    create(path, text)?;
-    draft.files.iter().try_for_each(|(other, content)| create(other.as_ref(), content))
-}
-
-/// Returns the only option of a run that its test file cannot have.
-fn isolation_of(options: &Options) -> Spec {
-    Spec { no_isolation: options.no_isolation, ..Spec::default() }
 }
 
 /// Checks the options that may have secrets, as a test of their own.
@@ -124,51 +77,84 @@ fn describe(run: &FirstRun) -> String {
         let count = flow.delivered.len();
         facts.push(format!("{count} of {} inputs of {} had an output", flow.sent, flow.origin));
     }
-    facts.extend(run.exit.iter().map(|exit| format!("it {}", exit.description)));
+    if let Some(exit) = &run.exit {
+        let log = Log::whole(run);
+        let last_line = || last_lines(log.0.lines()).pop().map(str::to_owned);
+        let reason = log.error().or_else(last_line).map(|line| format!(": {line}"));
+        facts.push(format!("it {}{}", exit.description, reason.unwrap_or_default()));
+    }
     if facts.is_empty() { "it read no topic".into() } else { facts.join("; ") }
 }
 
-/// Runs the application until the planner has finished, and returns the number of its starts.
-fn explore(
+/// Runs the application once, and returns whether the planner needs another run.
+fn run_once(
     planner: &mut Planner<'_>,
-    options: &Options,
-    current: &Path,
-    interview: &mut Interview<'_>,
-) -> Result<usize, Error> {
-    let console = interview.console;
-    let mut starts = 0;
-    loop {
-        let scratch = Scratch::new()?;
-        let title = planner.begin_run();
-        let mut draft = planner.next_draft(&|name| scratch.0.join(name).display().to_string());
-        draft.test.set("directory", current.display().to_string());
-        let path = scratch.0.join("draft.toml");
-        save(&path, &draft.text(&str::to_owned), &draft)?;
-        let activity = format!("waiting for the outputs of {title}");
-        let in_run = Console { progress: &|_| (console.progress)(&activity), ..*console };
-        let test = Test::new(Some(&path), isolation_of(options));
-        // Even SIGKILL then leaves no secret, and a directory only if the run needs other files.
-        let _ = fs::remove_file(&path).and_then(|()| fs::remove_dir(&scratch.0));
-        let goes_on = match test.map_err(Into::into).and_then(|test| first_run(&test, &in_run)) {
-            Ok(found) => {
-                starts += found.starts;
-                found.run.log.iter().for_each(|note| (console.detail)(&note.message));
-                (console.line)(&format!("{title}: {}", describe(&found.run)));
-                with_progress(console, "preparing the next run", || planner.observe(found))?
-            }
-            Err(error) => {
-                let line = format!("{title}: {error}");
-                planner.recover(error).inspect(|_| (console.line)(&line))?
-            }
-        };
-        drop(scratch);
-        let goes_on = interview.ask(planner, goes_on) || goes_on || planner.try_next_route();
-        if (console.is_interrupted)() {
-            return Err(FirstRunError::Interrupted.into());
-        } else if !goes_on {
-            return Ok(starts);
+    context: Context<'_>,
+    console: &Console<'_>,
+    starts: &mut usize,
+) -> Result<bool, Error> {
+    let scratch = Scratch::new()?;
+    let title = planner.begin_run();
+    let draft = planner.next_draft(&|name| scratch.path_of(name));
+    let activity = format!("waiting for the outputs of {title}");
+    let in_run = Console { progress: &|_| (console.progress)(&activity), ..*console };
+    match scratch.load(draft, context)?.and_then(|test| first_run(&test, &in_run)) {
+        Ok(found) => {
+            *starts += found.starts;
+            found.run.log.iter().for_each(|note| (console.detail)(&note.message));
+            (console.line)(&format!("{title}: {}", describe(&found.run)));
+            Ok(with_progress(console, "preparing the next run", || planner.observe(found))?)
+        }
+        Err(error) => {
+            let line = format!("{title}: {error}");
+            Ok(planner.recover(error).inspect(|_| (console.line)(&line))?)
         }
     }
+}
+
+/// Runs the application until the planner has finished.
+fn explore(
+    planner: &mut Planner<'_>,
+    context: Context<'_>,
+    interview: &mut Interview<'_>,
+    starts: &mut usize,
+) -> Result<(), Error> {
+    loop {
+        let goes_on = run_once(planner, context, interview.console, starts)?;
+        let goes_on = interview.ask(planner, goes_on) || goes_on || planner.try_next_route();
+        if (interview.console.is_interrupted)() {
+            return Err(FirstRunError::Interrupted.into());
+        } else if !goes_on {
+            return Ok(());
+        }
+    }
+}
+
+/// Runs the user's own tests, if an option names them.
+fn record_tests(
+    context: Context<'_>,
+    given: &Test,
+    console: &Console<'_>,
+    starts: &mut usize,
+) -> Result<Recorded, Error> {
+    let Some(command) = context.options.tests.clone() else { return Ok(Recorded::default()) };
+    let has_own_servers = integration::has_own_servers(context.repository);
+    let mut planner = with_progress(console, "looking for settings", || Planner::new(context))?;
+    // The application runs beside such tests, so it first needs its topics and its settings.
+    while !has_own_servers
+        && run_once(&mut planner, context, console, starts)?
+        && planner.has_new_setup()
+    {}
+    let tests = IntegrationTests { command, has_own_servers };
+    let run = integration::run(planner, context, &tests, console)?;
+    run.log.iter().for_each(|line| (console.detail)(line));
+    // What the tests take from files under version control is no secret from the test file.
+    let mut private = SecretDetector::default();
+    context.repository.ignored.iter().for_each(|file| private.add_file(&file.text));
+    let hide = |text: &str| private.hide(&given.redact(text));
+    let recorded = Recorded::new(&run, context.repository, &hide);
+    integration::describe(&run, &recorded).iter().for_each(|line| (console.line)(line));
+    Ok(recorded)
 }
 
 /// Writes a test file with this name in the current directory.
@@ -211,7 +197,11 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
         detail: &|text| (console.detail)(&format!("  {}", hide(text))),
         ..*console
     };
-    let context = Context { options, repository, spring, inherited, project };
+    let recorded = &Recorded::default();
+    let context = Context { options, repository, spring, inherited, project, recorded };
+    let mut starts = 0;
+    let recorded = &record_tests(context, &given, &console, &mut starts)?;
+    let context = Context { recorded, ..context };
     let activity = format!("looking for inputs and settings in {} files", repository.files.len());
     let mut planner = with_progress(&console, &activity, || Planner::new(context))?;
     let mut interview = Interview {
@@ -219,7 +209,7 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
         console: &console,
         add_secret: &|value| secrets::add_typed(&mut secrets.borrow_mut(), value),
     };
-    let starts = explore(&mut planner, options, &current, &mut interview)?;
+    explore(&mut planner, context, &mut interview, &mut starts)?;
     let Spec { command, env, input_http, value, key, header, reset, setup, .. } =
         given.spec_without_secrets();
     let command = if project.is_some() { Vec::new() } else { command };
@@ -246,6 +236,9 @@ pub fn init(path: &Path, options: &Options, console: &Console<'_>) -> Result<Wri
         other_files,
         disabled_key,
         starts,
+        has_unused_tests: options.tests.is_none()
+            && !options.has_images()
+            && integration::has_own_servers(repository),
         effects,
     })
 }

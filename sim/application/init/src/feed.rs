@@ -4,8 +4,9 @@ use std::collections::VecDeque;
 
 use seedlog_runner::Flow;
 
-use crate::input::{Candidate, Encoding, repair};
+use crate::input::{Candidate, Encoding};
 use crate::log::Log;
+use crate::recorded::ORIGIN;
 use crate::text::{distinct, regex};
 
 /// The number of inputs in a run.
@@ -15,7 +16,9 @@ pub const OPTION: &str = "--value";
 pub const TYPED: &str = "your record";
 /// The runs without a hint that have tried the likely inputs.
 const LIKELY_RUNS: usize = 2;
-const MAX_REPAIRS: usize = 8;
+/// A run has two inputs of each type.
+const MAX_TYPES: usize = COUNT / 2;
+const MAX_RETRIES_OF_TYPE: usize = 2;
 
 #[derive(Clone, Debug)]
 pub struct Proposal {
@@ -54,10 +57,9 @@ pub struct Feed {
     pub guessed_encodings: Vec<Encoding>,
     candidates: Vec<Candidate>,
     waiting: VecDeque<Proposal>,
-    repairs: usize,
-    /// Whether the current proposal corrects the best one.
-    is_repaired: bool,
-    /// Whether an output or an error has led to the current proposal.
+    /// Whether the current proposals are records of different types, which are all kept.
+    pub is_mixed: bool,
+    /// Whether an output has led to the current proposal.
     has_hint: bool,
 }
 
@@ -67,6 +69,10 @@ fn proposals(candidate: &Candidate) -> Vec<Proposal> {
 }
 
 impl Proposal {
+    fn has_type_of(&self, other: &Proposal) -> bool {
+        self.candidate.event_type == other.candidate.event_type
+    }
+
     pub fn is_same(&self, other: &Proposal) -> bool {
         self.value == other.value && self.candidate.encoding == other.candidate.encoding
     }
@@ -96,8 +102,7 @@ impl Feed {
             guessed_encodings: distinct(candidates.iter().map(|first| first.encoding.clone())),
             candidates: candidates.to_vec(),
             waiting,
-            repairs: 0,
-            is_repaired: false,
+            is_mixed: false,
             has_hint: false,
         }
     }
@@ -131,7 +136,8 @@ impl Feed {
     /// Returns the best input, unless it is a guess that has had no output.
     pub fn kept(&self) -> Option<&Proposal> {
         self.likeliest().filter(|proposal| {
-            self.outputs() > Outputs::None || [OPTION, TYPED].contains(&&*proposal.candidate.origin)
+            self.outputs() > Outputs::None
+                || [OPTION, TYPED, ORIGIN].contains(&&*proposal.candidate.origin)
         })
     }
 
@@ -166,6 +172,7 @@ impl Feed {
     /// Ends the search with the best input so far.
     pub fn settle(&mut self) {
         self.is_settled = true;
+        self.is_mixed = false;
         let best = self.best.iter().filter(|_| self.works());
         self.current = best.map(|best| best.proposal.clone()).collect();
     }
@@ -173,7 +180,6 @@ impl Feed {
     /// Goes on to the next proposals. An application that survives bad inputs gets several at once.
     pub fn advance(&mut self, survives: bool) {
         self.failures += 1;
-        self.is_repaired = false;
         self.has_hint = false;
         let Some(next) = self.waiting.pop_front() else { return self.settle() };
         let encoding = next.candidate.encoding.clone();
@@ -187,13 +193,61 @@ impl Feed {
         });
     }
 
-    /// Returns the input that was sent alone, if the log says how to correct it.
-    pub fn repaired(&self, log: &Log) -> Option<Candidate> {
-        let [sent] = &self.current[..] else { return None };
-        repair(&sent.candidate, &log.0).filter(|_| self.repairs < MAX_REPAIRS)
+    /// Returns the recorded inputs that can be in one file with the best one. A topic has one
+    /// schema, and a line of samples cannot have bytes in its key or its headers.
+    fn mixable(&self) -> Vec<Proposal> {
+        let Some(best) = self.likeliest().map(|best| &best.candidate) else { return Vec::new() };
+        let can_be_mixed = |candidate: &Candidate| {
+            let Encoding { key, headers, schema, .. } = &candidate.encoding;
+            let has_bytes = key.iter().chain(headers).any(|template| template.contains("{hex:"));
+            candidate.event_type.is_some() && *schema == best.encoding.schema && !has_bytes
+        };
+        let others = self.candidates.iter().filter(|it| can_be_mixed(best) && can_be_mixed(it));
+        others.flat_map(proposals).collect()
+    }
+
+    /// Goes on with the best input and one record of each other type, if the tests had any.
+    fn add_other_types(&mut self) {
+        self.settle();
+        self.waiting.clear();
+        for proposal in self.mixable() {
+            let same_type = |other: &&Proposal| other.has_type_of(&proposal);
+            if !self.current.iter().any(|it| same_type(&it)) && self.current.len() < MAX_TYPES {
+                self.current.push(proposal);
+            } else if self.waiting.iter().filter(same_type).count() < MAX_RETRIES_OF_TYPE {
+                self.waiting.push_back(proposal);
+            }
+        }
+        self.is_mixed = self.current.len() > 1;
+        self.is_settled = !self.is_mixed;
+    }
+
+    /// Replaces or removes the types without outputs, until all that remain work together.
+    fn keep_delivered_types(&mut self, flow: &Flow) {
+        let period = self.current.len();
+        let is_delivered = |index| flow.delivered.iter().any(|position| position % period == index);
+        let mut failed = Vec::from_iter((1..period).filter(|index| !is_delivered(*index)));
+        // The first of them may have kept the application from reading the others.
+        if flow.delivered.range(period..).next().is_none() {
+            failed.truncate(1);
+        }
+        self.is_settled = failed.is_empty();
+        for index in failed.into_iter().rev() {
+            let next = self.waiting.iter().position(|it| it.has_type_of(&self.current[index]));
+            match next.and_then(|next| self.waiting.remove(next)) {
+                Some(next) => self.current[index] = next,
+                None => drop(self.current.remove(index)),
+            }
+        }
+        if self.current.len() == 1 || (self.is_settled && !is_delivered(0)) {
+            self.settle();
+        }
     }
 
     pub fn update(&mut self, flow: &Flow, log: &Log, survives: bool) {
+        if self.is_mixed {
+            return self.keep_delivered_types(flow);
+        }
         let [sent] = &self.current.clone()[..] else { return self.choose(flow, survives) };
         // A route that leads to no record has nothing to do with Kafka.
         let is_unrelated = self.is_http() && flow.results.is_empty() && log.error().is_none();
@@ -206,7 +260,7 @@ impl Feed {
             count if count < flow.sent.min(COUNT) => Outputs::ForSome,
             _ => Outputs::ForAll,
         };
-        let is_better = outputs > self.outputs() || (self.is_repaired && outputs == self.outputs());
+        let is_better = outputs > self.outputs();
         if self.best.is_none() || is_better {
             let error = log.error().or_else(|| flow.refusals.first().cloned());
             let lacks_row = log.lacks_row();
@@ -223,15 +277,9 @@ impl Feed {
         let is_sufficient = outputs >= Outputs::ForSome && 2 * flow.delivered.len() >= COUNT;
         let is_closed =
             flow.refusals.iter().any(|response| regex!(r"\b(30\d|40[1345])\b").is_match(response));
-        if let Some(repaired) = self.repaired(log) {
-            self.repairs += 1;
-            self.has_hint = true;
-            let origin = self.best.as_ref().map(|best| &best.proposal.candidate.origin);
-            self.is_repaired = origin == Some(&repaired.origin);
-            self.waiting.retain(|proposal| proposal.candidate != sent.candidate);
-            self.current = proposals(&repaired);
-            self.current.drain(1..).rev().for_each(|proposal| self.waiting.push_front(proposal));
-        } else if is_sufficient || is_closed || (is_unrelated && flow.has_outputs()) {
+        if is_sufficient {
+            self.add_other_types();
+        } else if is_closed || (is_unrelated && flow.has_outputs()) {
             self.settle();
         } else {
             self.advance(survives);

@@ -5,10 +5,18 @@ use seedlog_runner::{FirstRun, Note, application_error};
 use crate::text::{capture_all, distinct, head, regex};
 
 const MAX_BYTES: usize = 150_000;
+const LAST_LINES: usize = 5;
 
 /// The lines that the application has printed, without stack frames of the JVM.
 #[derive(Default)]
 pub struct Log(pub String);
+
+/// Returns the last few lines that have any text.
+pub fn last_lines<'a>(lines: impl DoubleEndedIterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut last = Vec::from_iter(lines.rev().filter(|it| !it.trim().is_empty()).take(LAST_LINES));
+    last.reverse();
+    last
+}
 
 impl Log {
     fn of_notes<'a>(notes: impl Iterator<Item = &'a Note>) -> Log {

@@ -19,6 +19,11 @@ pub struct Options {
     #[arg(conflicts_with_all = ["command", "image", "setup"])]
     #[serde(skip)]
     pub compose: Vec<String>,
+    /// A shell command that runs your integration tests, such as 'mvn -o verify'. Their records,
+    /// schemas, rows and HTTP responses are used for the test file. They may use Testcontainers.
+    #[arg(long, value_name = "COMMAND", conflicts_with_all = ["compose", "image", "no_isolation"])]
+    #[serde(skip)]
+    pub tests: Option<String>,
     /// Set an environment variable, such as `BROKERS={bootstrap}`. Can be repeated.
     #[arg(long, value_name = "NAME=TEMPLATE")]
     #[serde(skip)]

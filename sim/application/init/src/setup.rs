@@ -12,6 +12,7 @@ use crate::hints::migrations::{self, Dialect, Script};
 use crate::hints::spring::Spring;
 use crate::log::Log;
 use crate::options::Options;
+use crate::recorded::{ORIGIN, Recorded};
 use crate::repository::Repository;
 use crate::secrets::{REPLACED, is_secret};
 use crate::syntax::{Settings, unchanged};
@@ -32,6 +33,7 @@ pub struct Context<'a> {
     /// The names of the variables that the application inherits.
     pub inherited: &'a BTreeSet<String>,
     pub project: Option<&'a Project>,
+    pub recorded: &'a Recorded,
 }
 
 /// The response of a stub to one kind of request.
@@ -41,11 +43,19 @@ pub struct Response {
     pub bodies: Vec<String>,
     /// The index of the body in use. After the last one, the first is used again.
     pub attempt: usize,
+    /// The status with which a mock in the user's tests has sent the body.
+    pub recorded_status: Option<u16>,
 }
 
 impl Response {
     pub fn new(service: &str, request: &str, bodies: Vec<String>) -> Response {
-        Response { service: service.into(), request: request.into(), bodies, attempt: 0 }
+        Response {
+            service: service.into(),
+            request: request.into(),
+            bodies,
+            attempt: 0,
+            recorded_status: None,
+        }
     }
 }
 
@@ -141,7 +151,8 @@ impl<'a> Setup<'a> {
         names.retain(|name| repository.uses(&[name]) && !loaded.contains_key(name));
         names.extend(spring.required_variables().into_iter().map(str::to_owned));
         setup.add_variables(&names);
-        for store in expected_stores(repository, spring) {
+        let recorded = STORES.into_iter().filter(|store| context.recorded.rows(store).is_some());
+        for store in expected_stores(repository, spring).into_iter().chain(recorded) {
             setup.add_store(store);
             setup.expected_stores.push(store);
         }
@@ -202,6 +213,7 @@ impl<'a> Setup<'a> {
         if let Some(known) = self.responses.iter_mut().find(|known| known.request == request) {
             known.bodies = vec![body];
             known.attempt = 0;
+            known.recorded_status = None;
         }
         self.rejected_response = None;
         self.changes.push(format!("your response to {request}"));
@@ -233,12 +245,12 @@ impl<'a> Setup<'a> {
         }
     }
 
-    fn add_store(&mut self, key: &'static str) {
+    pub fn add_store(&mut self, key: &'static str) {
         let Context { options, repository, spring, .. } = self.context;
         if self.has_store(key) {
             return;
         }
-        let contents = match key {
+        let mut contents = match key {
             _ if let Some(project) = self.context.project => {
                 vec![migrations::of_paths(repository, &project.initial_data(key))]
             }
@@ -247,6 +259,9 @@ impl<'a> Setup<'a> {
             "mysql" => migrations::choices(repository, spring, Dialect::MySql),
             _ => vec![None],
         };
+        if let Some(rows) = self.context.recorded.rows(key).filter(|_| options.setup.is_none()) {
+            contents.insert(0, Some(rows));
+        }
         self.changes.push(describe_store(key, contents[0].as_ref()));
         self.stores.insert(key, contents.into());
         // The test's own DATABASE_URL would replace a default that names a driver.
@@ -299,6 +314,12 @@ impl<'a> Setup<'a> {
 
     fn has_store(&self, key: &str) -> bool {
         self.stores.contains_key(key) || self.context.options.keys().contains_key(key)
+    }
+
+    /// Leaves out what was guessed for the application, because its tests have their own settings.
+    pub fn remove_guesses(&mut self) {
+        self.variables.clear();
+        self.stores.values_mut().for_each(|contents| *contents = [None].into());
     }
 
     /// Gives a database its next possible content, and returns whether there is one.
@@ -406,6 +427,7 @@ impl<'a> Setup<'a> {
             if has_started {
                 let loaded = environment::loaded(self.context.repository);
                 names.retain(|name| has_word(name, "topic url") && !loaded.contains_key(name));
+                names.retain(|name| !found.preset_variables.contains(&name.as_str()));
                 names.retain(|_| log.error().is_some());
             } else {
                 names.extend(log.missing_variables());
@@ -515,11 +537,15 @@ impl<'a> Setup<'a> {
         for (address, name) in &self.stubs {
             draft.table(HOSTS).set(address, name.as_str());
         }
-        for Response { service, request, bodies, attempt } in &self.responses {
+        for Response { service, request, bodies, attempt, recorded_status } in &self.responses {
             let mut table = Table::new("[[test.route]]");
             table.set("http", service.as_str());
             table.set("request", request.as_str());
+            if let Some(status) = recorded_status.filter(|status| *status != 200) {
+                table.set("status", i32::from(status));
+            }
             let body = table.set("body", bodies[attempt % bodies.len()].as_str());
+            body.comments.extend(recorded_status.map(|_| format!("From a mock in {ORIGIN}.")));
             if self.rejected_response.as_ref() == Some(request) {
                 let step = "The inputs led to this call, but to no output. Write a real response.";
                 body.mark([step.into()]);

@@ -1,6 +1,7 @@
 //! Gives the hints and the planner small repositories and recorded runs.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use seedlog_runner::{DiscoveredRole, Discovery, Flow, Note};
 
@@ -9,14 +10,17 @@ use crate::feed::{COUNT, Feed};
 use crate::hints::environment::documented;
 use crate::hints::migrations::{Dialect, choices};
 use crate::hints::spring::Spring;
-use crate::input::{Candidate, Catalog, repair};
+use crate::input::{Candidate, Catalog};
 use crate::log::Log;
 use crate::options::Options;
 use crate::planner::{Gap, Planner};
+use crate::recorded::Recorded;
 use crate::repository::{File, Repository};
 use crate::secrets;
 use crate::setup::Context;
 use crate::syntax::documents;
+
+static RECORDED: LazyLock<Recorded> = LazyLock::new(Recorded::default);
 
 /// Each file starts with a line such as `== main.go`.
 pub fn repository(text: &str) -> Repository {
@@ -164,16 +168,6 @@ router.post('/:id', async (req, res) => {});
 }
 
 #[test]
-fn errors_repair_an_input() {
-    let guess = candidates("").remove(0);
-    let repaired = |log| repair(&guess, log).map(|candidate| candidate.values().remove(0));
-    assert_eq!(repaired("KeyError: 'total'").unwrap(), r#"{"id":"{token}","total":1}"#);
-    let go = "cannot unmarshal string into Go struct field Sale.id of type int64";
-    assert_eq!(repaired(go).unwrap(), r#"{"id":{token}}"#);
-    assert_eq!(repaired("connection lost"), None);
-}
-
-#[test]
 fn migrations_run_forward_in_the_order_of_their_versions() {
     let series = [
         ["V1_2__a.sql", "V1_10__b.sql", "R__1.sql", "U1_2__a.sql"],
@@ -238,7 +232,14 @@ fn a_changed_variable_has_a_comment() {
     let repository = &repository(&format!("{COMPOSE}== app.py\nread(COPY, MODE)"));
     let spring = &Spring::default();
     let inherited = &BTreeSet::new();
-    let planner = Planner::new(Context { options, repository, spring, inherited, project: None });
+    let planner = Planner::new(Context {
+        options,
+        repository,
+        spring,
+        inherited,
+        project: None,
+        recorded: &RECORDED,
+    });
     let text = planner.next_draft(&str::to_owned).text(&str::to_owned);
     assert!(text.ends_with("{env:NAME}.\nCOPY = \"test\"\nMODE = \"quick\"\n"), "{text}");
 }
@@ -310,8 +311,14 @@ fn file_after(flows: Vec<Flow>) -> String {
     let repository = &repository("== requirements.txt\npsycopg\npymongo");
     let spring = &Spring::default();
     let inherited = &BTreeSet::new();
-    let mut planner =
-        Planner::new(Context { options, repository, spring, inherited, project: None });
+    let mut planner = Planner::new(Context {
+        options,
+        repository,
+        spring,
+        inherited,
+        project: None,
+        recorded: &RECORDED,
+    });
     let mut found = Discovery::default();
     found.topics.roles =
         flows.iter().map(|flow| (flow.origin.clone(), DiscoveredRole::Untested)).collect();
@@ -346,7 +353,8 @@ fn an_empty_url_is_filled_after_a_start_without_a_connection() {
     );
     let spring = &Spring::read(repository, "");
     let inherited = &BTreeSet::new();
-    let context = Context { options, repository, spring, inherited, project: None };
+    let context =
+        Context { options, repository, spring, inherited, project: None, recorded: &RECORDED };
     let mut found = Discovery::default();
     found.preset_variables.push("SPRING_DATASOURCE_URL");
     let mut planner = Planner::new(context);
@@ -377,8 +385,14 @@ fn a_missing_table_is_asked_for_before_a_record() {
     let repository = &repository("== requirements.txt\npsycopg");
     let spring = &Spring::default();
     let inherited = &BTreeSet::new();
-    let mut planner =
-        Planner::new(Context { options, repository, spring, inherited, project: None });
+    let mut planner = Planner::new(Context {
+        options,
+        repository,
+        spring,
+        inherited,
+        project: None,
+        recorded: &RECORDED,
+    });
     let mut found = Discovery::default();
     found.topics.inputs.push("orders".into());
     found.run.flows.push(flow("orders", []));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 
 use postgres_protocol::escape::{escape_identifier, escape_literal};
@@ -10,6 +11,7 @@ use seedlog_clock::lock;
 use crate::availability::Availability;
 use crate::client::{Address, Client, Error, Row};
 use crate::error::ServerError;
+use crate::programs::Programs;
 use crate::reader::{Baseline, Reader, Table};
 use crate::run::{Run, drop_database};
 use crate::session::{Session, SqlSession};
@@ -182,6 +184,25 @@ impl Database {
     /// Returns a session for the statements of a test file. It connects when it is first used.
     pub fn session(&self) -> Box<dyn SqlSession> {
         Box::new(Session::new(self.run.clone(), self.name.clone(), self.availability.clone()))
+    }
+
+    /// Returns its tables and rows as SQL, if it is on a private server.
+    pub fn dump(&self) -> io::Result<String> {
+        let Address::Unix(socket) = self.address() else {
+            return Err(io::ErrorKind::Unsupported.into());
+        };
+        let mut command = Programs::find().map_err(io::Error::other)?.client("pg_dump");
+        command.args(["--no-owner", "--no-privileges", "--no-password", "--encoding=UTF8"]);
+        // The dump must not wait for a transaction that the caller keeps from ending.
+        command.args(["--lock-wait-timeout=2s", "--username", &self.run.login.user]);
+        command.arg("--host").arg(socket.with_file_name(""));
+        command.arg("--port").arg(socket.extension().unwrap_or_default());
+        let output =
+            command.arg(&self.name).stdout(Stdio::piped()).stderr(Stdio::piped()).output()?;
+        if !output.status.success() {
+            return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim()));
+        }
+        String::from_utf8(output.stdout).map_err(io::Error::other)
     }
 
     /// Returns the name, which needs no quoting in SQL or in a URL.

@@ -36,12 +36,35 @@ pub fn serve_from_session(link: &Link, session: &mut dyn Session) -> io::Result<
     serve(link, session, &Backend::Session)
 }
 
+/// A request and its response, whose bodies are not compressed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Exchange {
+    pub method: String,
+    /// The path and the query.
+    pub target: String,
+    pub body: Vec<u8>,
+    pub response: StubResponse,
+}
+
+/// Parses the two directions of a recorded connection, as far as they are HTTP.
+pub fn exchanges(sent: Vec<u8>, received: Vec<u8>) -> io::Result<Vec<Exchange>> {
+    let mut client = Peer::recorded(sent)?;
+    let mut server = Peer::recorded(received)?;
+    let mut next = || -> io::Result<Exchange> {
+        let Incoming { method, target, headers, body, .. } = read_request(&mut client)?;
+        let mut response = read_response(&mut server, &method)?;
+        response.body = decompress(&response.headers, &response.body)?;
+        Ok(Exchange { method, target, body: decompress(&headers, &body)?, response })
+    };
+    Ok(std::iter::from_fn(|| next().ok()).collect())
+}
+
 /// A request whose body may still be compressed.
-struct Incoming {
-    method: String,
-    target: String,
-    headers: Vec<Header>,
-    body: Vec<u8>,
+pub struct Incoming {
+    pub method: String,
+    pub target: String,
+    pub headers: Vec<Header>,
+    pub body: Vec<u8>,
     keep_alive: bool,
     /// Whether the target had [`ROOT_PREFIX`].
     is_from_root: bool,
@@ -105,7 +128,8 @@ fn reject(link: &Link, session: &mut dyn Session, error: io::Error) -> io::Resul
     Err(error)
 }
 
-fn read_request(client: &mut Peer) -> io::Result<Incoming> {
+/// Waits for the next request of a client.
+pub fn read_request(client: &mut Peer) -> io::Result<Incoming> {
     while client.peek(1)?[0].is_ascii_whitespace() {
         client.take(1)?;
     }
@@ -128,7 +152,8 @@ fn read_request(client: &mut Peer) -> io::Result<Incoming> {
     let version_1_1 = parsed.version == Some(1);
     if version_1_1 && lists(&headers, "expect", "100-continue") {
         client.output.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
-        client.flush()?;
+        // If the client has gone, the reading of the body fails.
+        let _ = client.flush();
     }
     let target = origin_form(parsed.path.unwrap_or_default());
     let from_root = target.strip_prefix(ROOT_PREFIX).filter(|rest| rest.starts_with('/'));
@@ -243,8 +268,12 @@ fn forward(
     server.output = encode(&start, headers, has_length.then_some(body.len()), body);
     // The server may respond and close before it has read the body.
     let _ = server.flush();
+    read_response(&mut server, method)
+}
+
+fn read_response(server: &mut Peer, method: &str) -> io::Result<StubResponse> {
     loop {
-        let head = ResponseHead::parse(&read_head(&mut server)?)?;
+        let head = ResponseHead::parse(&read_head(server)?)?;
         let ResponseHead { status, headers, .. } =
             head.ok_or_else(|| invalid("invalid headers"))?;
         if status < 200 {
@@ -252,7 +281,7 @@ fn forward(
         }
         let body = if method == "HEAD" || !has_body(status) {
             Vec::new()
-        } else if let Some(body) = read_body(&mut server, &headers)? {
+        } else if let Some(body) = read_body(server, &headers)? {
             body
         } else if server.peek(MAX_MESSAGE).is_ok() {
             return Err(too_large());

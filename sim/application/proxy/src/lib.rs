@@ -21,7 +21,7 @@ mod tcp;
 mod tests;
 
 pub use framing::Framing;
-pub use http::{StubResponse, serve_from_session};
+pub use http::{Exchange, Incoming, StubResponse, exchanges, read_request, serve_from_session};
 pub use intercept::*;
 pub use listener::{Proxy, ServerClock, Upstream};
 pub use socket::{

@@ -234,6 +234,12 @@ impl Peer {
         }
     }
 
+    /// Returns a peer that has sent these bytes and has ended. What is written to it is lost.
+    pub(crate) fn recorded(input: Vec<u8>) -> io::Result<Self> {
+        let unconnected = Socket::Unix(UnixStream::pair()?.0);
+        Ok(Self { input, ended: true, ..Self::new(Arc::new(unconnected)) })
+    }
+
     pub fn buffered(&self) -> &[u8] {
         &self.input[self.consumed..]
     }

@@ -7,6 +7,7 @@
 //! `discovery` chooses the topics from a first run, and `obstacle` says why such a run has failed.
 //! `logged_error` picks the error from a log, and `shell` quotes and fills commands.
 //! The `start_cache` makes the starts of the application cheaper, and `resume` continues a search.
+//! `integration` records what the user's own tests do, for `sim init`.
 //! A `debugger` can attach to a replay.
 //! A `recording` saves the trials, and `doctor` tries what they need from the machine.
 //!
@@ -26,6 +27,7 @@ mod doctor;
 mod files;
 mod fingerprint;
 mod inputs;
+mod integration;
 mod logged_error;
 mod network;
 mod obstacle;
@@ -58,6 +60,7 @@ pub use clock::ClockKind;
 pub use discovery::{DiscoveredRole, Exit, FirstRun, Flow, Question, StubCall};
 pub use doctor::{Capability, capabilities};
 pub use history::{ConnectionOutcome, HostPort, RequestLine, TrialServer};
+pub use integration::{IntegrationRun, IntegrationTests, SeenRecord, SeenRows, ServerImage};
 pub use logged_error::application_error;
 pub use network::{ConnectionAttempt, ServerKind};
 pub use obstacle::{Obstacle, Setting, Step};
@@ -67,7 +70,8 @@ pub use recording::{RecordingError, judge_recording};
 pub use report::{Effects, Outcome, ShardError, merge_shards};
 pub use resume::Resume;
 pub use search::{
-    Console, Discovery, FirstRunError, first_run, image_variables, search, try_inputs,
+    Console, Discovery, FirstRunError, first_run, image_variables, integration_run, search,
+    try_inputs,
 };
 pub use secrets::SecretDetector;
 pub use spec::{ContainerOptions, Spec, StoreOption, Test, skippable_names, test_file_schema};

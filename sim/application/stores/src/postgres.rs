@@ -187,6 +187,10 @@ impl TrialStore for Trial {
         Some(self.database.session())
     }
 
+    fn dump(&self) -> Option<Result<String, StoreError>> {
+        Some(self.database.dump().map_err(|error| server_error("cannot run pg_dump", error)))
+    }
+
     fn can_crash(&self) -> bool {
         self.database.has_own_server()
     }

@@ -116,6 +116,11 @@ pub trait TrialStore: Reader + Send {
         self.read()
     }
 
+    /// Returns its data in the format of [`InitialData::File`], if it can.
+    fn dump(&self) -> Option<Result<String, StoreError>> {
+        None
+    }
+
     fn can_crash(&self) -> bool {
         false
     }

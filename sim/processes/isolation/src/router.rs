@@ -52,8 +52,8 @@ impl Display for Destination {
 pub type Acceptor = Box<dyn FnOnce(TcpStream) + Send>;
 
 pub enum Route {
-    /// Passes the connection to a server in this process, which is much cheaper than a relay. Only
-    /// [`Router::route`] can return this.
+    /// Passes the connection to a server in this process, which is much cheaper than a relay.
+    /// [`Router::inspect`] cannot return this.
     Accept(Acceptor),
     /// Relays to a server that uses the clock of the network.
     Forward(TcpStream),
@@ -80,6 +80,12 @@ pub enum Progress {
 pub trait Router: Send + Sync {
     /// Decides on a TCP connection while the client is in `connect`.
     fn route(&self, destination: &Destination) -> Route;
+
+    /// Takes over a connection to a port on which a command of the same network listens. With
+    /// `None`, the two are connected directly.
+    fn route_to_own_port(&self, _port: u16) -> Option<Route> {
+        None
+    }
 
     /// Decides again, given all bytes that the client has sent.
     fn inspect(&self, destination: &Destination, bytes: &[u8], progress: Progress) -> Route;

@@ -1,9 +1,8 @@
 //! Turns services of a Compose project into the processes, the setup and the servers of a test.
 //!
-//! Compose itself reads the files, and prints the `model`. The `infrastructure` is replaced, and
+//! Compose itself reads the files, and prints the `model`. The test has its own servers, and
 //! some `values` must stay out of the test file.
 
-mod infrastructure;
 mod model;
 #[cfg(test)]
 mod tests;
@@ -12,7 +11,8 @@ mod values;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use self::infrastructure::Role;
+use seedlog_runner::ServerImage;
+
 pub use self::model::{ComposeError, Model};
 use self::model::{SecretMount, Volume};
 pub use self::values::Values;
@@ -73,7 +73,7 @@ impl Project {
                 let known = Vec::from_iter(project.model.services.keys().cloned()).join(", ");
                 return Err(ComposeError::UnknownService { name: name.clone(), known });
             };
-            if Role::of(service).is_some() {
+            if service.server_image().is_some() {
                 return Err(ComposeError::Infrastructure(name.clone()));
             } else if !project.chosen.contains(name) {
                 project.chosen.push(name.clone());
@@ -111,9 +111,9 @@ impl Project {
     }
 
     /// Returns what a service becomes. An unused store would keep the test from holding.
-    fn role_of(&self, name: &String) -> Option<Role> {
+    fn role_of(&self, name: &String) -> Option<ServerImage> {
         let service = &self.model.services[name];
-        let role = Role::of(service).filter(|_| !self.jobs.contains(name))?;
+        let role = service.server_image().filter(|_| !self.jobs.contains(name))?;
         let hosts = service.host_names(name);
         let mut texts = self.running().flat_map(|running| self.model.services[running].texts());
         let is_mentioned = texts.any(|text| {
@@ -127,13 +127,14 @@ impl Project {
     /// Returns the keys of the stores, such as `postgres`.
     pub fn stores(&self) -> BTreeSet<&'static str> {
         let roles = self.model.services.keys().filter_map(|name| self.role_of(name));
-        roles.filter(|role| role.is_store()).map(Role::key).collect()
+        roles.filter(|role| role.is_store()).map(ServerImage::key).collect()
     }
 
     /// Returns the files and the directories from which a store loads its first data.
     pub fn initial_data(&self, store: &str) -> Vec<&Path> {
         let services = self.model.services.iter();
-        let stores = services.filter(|(name, _)| self.role_of(name).map(Role::key) == Some(store));
+        let stores =
+            services.filter(|(name, _)| self.role_of(name).map(ServerImage::key) == Some(store));
         let mut volumes = Vec::from_iter(stores.flat_map(|(_, service)| &service.volumes));
         volumes.retain(|volume| volume.kind == "bind" && volume.target.starts_with(INIT_DIRECTORY));
         volumes.sort_by_key(|volume| &volume.target);

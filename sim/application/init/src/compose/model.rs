@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::{Command, Stdio};
 
+use seedlog_runner::ServerImage;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -95,6 +96,10 @@ struct Attachment {
 }
 
 impl Service {
+    pub fn server_image(&self) -> Option<ServerImage> {
+        ServerImage::of(self.image.as_ref()?)
+    }
+
     /// Returns the names at which other services reach it.
     pub fn host_names<'a>(&'a self, name: &'a str) -> BTreeSet<&'a str> {
         let aliases = self.networks.values().flatten().flat_map(|network| &network.aliases);

@@ -25,6 +25,8 @@ pub struct Candidate {
     pub shape: Shape,
     /// Templates that replace those of the shape.
     pub templates: Vec<String>,
+    /// What tells it from the other types in its topic, as `--event-type` takes it.
+    pub event_type: Option<String>,
     /// The strength of the evidence for it.
     pub score: usize,
 }
@@ -39,6 +41,7 @@ impl Candidate {
             encoding,
             shape,
             templates: Vec::new(),
+            event_type: None,
             score,
         }
     }

@@ -3,13 +3,12 @@
 use std::cmp::Reverse;
 
 use seedlog_runner::StubCall;
-use seedlog_schemas::{IdKind, Schema};
+use seedlog_schemas::IdKind;
 use seedlog_text::{contains_any, letters};
 
 use super::accesses;
 use super::candidate::Candidate;
 use super::handlers::{self, Endpoint, Handler};
-use super::repair::add_missing_fields;
 use super::samples::{self, Sample};
 use super::schemas::{self, Definition};
 use super::shape::{Placement, Shape, Variant, is_selector};
@@ -145,15 +144,11 @@ impl<'a> Catalog<'a> {
     }
 
     /// Returns the bodies that the client of a stub may expect, the likeliest first.
-    pub fn responses(&self, call: &StubCall, log: &str) -> Vec<String> {
-        let object = self.response(call, log);
+    pub fn responses(&self, call: &StubCall) -> Vec<String> {
+        let object = self.response(call);
         let list = format!("[{object}]");
         let reads_flag = ["Boolean.class", "Boolean.valueOf", "parseBoolean", "<Boolean>"];
-        if regex!(r"`(java.lang.B|b)oolean` from Object").is_match(log) {
-            vec!["true".into()]
-        } else if regex!(r"(List<\S+|;)` from Object|into Go value of type \[").is_match(log) {
-            vec![list]
-        } else if call.method != "GET" {
+        if call.method != "GET" {
             vec![object]
         } else if self.repository.uses(&reads_flag) {
             vec!["true".into(), object]
@@ -162,7 +157,7 @@ impl<'a> Catalog<'a> {
         }
     }
 
-    fn response(&self, call: &StubCall, log: &str) -> String {
+    fn response(&self, call: &StubCall) -> String {
         let path = &call.path;
         let records = self.types.records().filter(|found| {
             found.file.distance == 0
@@ -172,8 +167,7 @@ impl<'a> Catalog<'a> {
         let best = records.max_by_key(|found| shared_words(path, found.name));
         let success = serde_json::json!({ "id": "1", "status": "success", "success": true });
         let declared = best.map(|found| self.types.shape(found, &[]));
-        let mut shape = declared.unwrap_or_else(|| Shape::of_sample("", &success));
-        add_missing_fields(&mut shape, log);
+        let shape = declared.unwrap_or_else(|| Shape::of_sample("", &success));
         let text = shape.render(Variant { placement: Placement::Text, choice: 0, subject: "" });
         // A stub has no clock.
         let text = text.replace("{now:iso}", "2025-01-15T10:00:00Z").replace("{now:s}", "1");
@@ -322,8 +316,7 @@ impl<'a> Catalog<'a> {
             if found.shape.is_none() {
                 let Some(templates) = self.templates(found) else { continue };
                 candidate.templates = templates;
-                candidate.encoding.schema =
-                    Some(format!("{}#{}", found.file.location(), found.name));
+                candidate.encoding.schema = Some(found.reference());
                 candidate.encoding.framing = Some(if has_registry { "registry" } else { "plain" });
             } else if has_registry {
                 candidate.encoding.schema = Some(found.file.location());
@@ -334,8 +327,7 @@ impl<'a> Catalog<'a> {
     }
 
     fn templates(&self, found: &Definition<'_>) -> Option<Vec<String>> {
-        let path = self.repository.current.join(&found.file.path);
-        let schema = Schema::load(&path, Some(&found.name)).ok()?;
+        let schema = found.load(self.repository)?;
         let kinds = [IdKind::Record, IdKind::Unknown, IdKind::Shared];
         let mut templates = vec![schema.template_with_ids(None, &kinds[..2]).ok()?];
         for field in [None, Some("name"), Some("title"), Some("message"), Some("description")] {

@@ -5,7 +5,6 @@ mod candidate;
 mod catalog;
 mod handlers;
 pub mod record;
-mod repair;
 mod samples;
 mod schemas;
 mod shape;
@@ -13,4 +12,5 @@ mod types;
 
 pub use self::candidate::{Candidate, Encoding};
 pub use self::catalog::Catalog;
-pub use self::repair::repair;
+pub use self::schemas::binary_schemas;
+pub use self::shape::is_selector;

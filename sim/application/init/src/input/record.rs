@@ -1,24 +1,24 @@
-//! Makes templates of a record that the user has typed.
+//! Makes templates of a real record.
 
 use std::ops::Range;
 
 use seedlog_schemas::IdKind;
 
 use super::shape::{is_selector, is_time};
-use crate::secrets::public_value;
+use crate::secrets::{LOGIN, public_value};
 use crate::text::{distinct, regex};
 
 /// A string or a number in JSON text.
-struct Scalar<'a> {
+pub struct Scalar<'a> {
     /// The name of the nearest field before it.
-    name: &'a str,
+    pub name: &'a str,
     /// The text without quotation marks.
-    text: &'a str,
-    bytes: Range<usize>,
-    is_string: bool,
+    pub text: &'a str,
+    pub bytes: Range<usize>,
+    pub is_string: bool,
 }
 
-fn scalars(json: &str) -> Vec<Scalar<'_>> {
+pub fn scalars(json: &str) -> Vec<Scalar<'_>> {
     let pattern = regex!(r#""((?:[^"\\]|\\.)*)"(\s*:)?|\{[a-z][\w:]*\}|(-?\d[\d.eE+-]*)"#);
     let mut name = "";
     let mut scalars = Vec::new();
@@ -39,7 +39,7 @@ fn scalars(json: &str) -> Vec<Scalar<'_>> {
     scalars
 }
 
-fn replace(json: &str, new_text: impl Fn(&Scalar<'_>) -> Option<String>) -> String {
+pub fn replace(json: &str, new_text: impl Fn(&Scalar<'_>) -> Option<String>) -> String {
     let mut replaced = json.to_owned();
     for scalar in scalars(json).into_iter().rev() {
         if let Some(text) = new_text(&scalar) {
@@ -49,20 +49,28 @@ fn replace(json: &str, new_text: impl Fn(&Scalar<'_>) -> Option<String>) -> Stri
     replaced
 }
 
-impl Scalar<'_> {
-    fn is_own_id(&self) -> bool {
+pub fn is_uuid(text: &str) -> bool {
+    regex!(r"^\w{8}(-\w{4}){3}-\w{12}$").is_match(text)
+}
+
+impl<'a> Scalar<'a> {
+    pub const fn of_text(name: &'a str, text: &'a str) -> Scalar<'a> {
+        Scalar { name, text, bytes: 0..text.len(), is_string: true }
+    }
+
+    pub fn is_own_id(&self) -> bool {
         IdKind::of(self.name).is_some_and(|kind| kind != IdKind::Shared)
     }
 
     /// Returns a text of the same form with a token, unless the value looks like a constant.
-    fn with_token(&self) -> Option<String> {
+    pub fn with_token(&self) -> Option<String> {
         let is_constant =
             regex!(r"^[A-Z_]+$|^\d{4}-\d\d-\d\d|^\d+(\.\d+)+$|/|\{now").is_match(self.text);
         if is_constant || is_selector(self.name) || is_time(self.name) {
             None
         } else if !self.is_string {
             regex!(r"^\d+$").is_match(self.text).then(|| "{token}".into())
-        } else if regex!(r"^\w{8}(-\w{4}){3}-\w{12}$").is_match(self.text) {
+        } else if is_uuid(self.text) {
             Some("{uuid}".into())
         } else if regex!("^[0-9a-f]{24}$").is_match(self.text) {
             Some("aaaaaaaaaaaaaaa{token}".into())
@@ -74,7 +82,7 @@ impl Scalar<'_> {
     }
 }
 
-fn has_token(text: &str) -> bool {
+pub fn has_token(text: &str) -> bool {
     text.contains("{token") || text.contains("{uuid}")
 }
 
@@ -96,6 +104,18 @@ pub fn without_secrets(record: &str) -> String {
         let public = public_value(scalar.name, scalar.text);
         let is_changed = public != scalar.text && !has_token(scalar.text);
         is_changed.then(|| if scalar.is_string { public } else { "1".into() })
+    })
+}
+
+/// Replaces them, and also the values that `hide` knows.
+pub fn hidden(record: &str, hide: &dyn Fn(&str) -> String) -> String {
+    let record = without_secrets(record);
+    if parse(&record).is_err() {
+        return hide(&record);
+    }
+    replace(&record, |scalar| {
+        let is_secret = hide(scalar.text) != scalar.text;
+        is_secret.then(|| if scalar.is_string { LOGIN.into() } else { "1".into() })
     })
 }
 
@@ -125,8 +145,7 @@ pub fn templates(record: &str) -> Vec<String> {
 /// Returns a key with a token, and then as it is. Equal keys would all go to one partition.
 pub fn key_templates(key: &str) -> Vec<String> {
     let key = without_secrets(key);
-    let scalar = Scalar { name: "", text: &key, bytes: 0..key.len(), is_string: true };
-    let unique = scalar.with_token().filter(|_| !key.contains('{'));
+    let unique = Scalar::of_text("", &key).with_token().filter(|_| !key.contains('{'));
     unique.into_iter().chain([key]).collect()
 }
 

@@ -1,5 +1,6 @@
 //! Finds Avro, Protobuf and JSON schemas, and the messages of AsyncAPI documents.
 
+use seedlog_schemas::Schema;
 use serde_json::Value;
 
 use super::shape::{Field, MAX_DEPTH, Shape};
@@ -14,6 +15,16 @@ pub struct Definition<'a> {
     pub name: String,
     /// The structure of a JSON Schema. The other formats are binary.
     pub shape: Option<Shape>,
+}
+
+impl Definition<'_> {
+    pub fn reference(&self) -> String {
+        format!("{}#{}", self.file.location(), self.name)
+    }
+
+    pub fn load(&self, repository: &Repository) -> Option<Schema> {
+        Schema::load(&repository.current.join(&self.file.path), Some(&self.name)).ok()
+    }
 }
 
 pub fn definitions(repository: &Repository) -> Vec<Definition<'_>> {
@@ -35,6 +46,12 @@ pub fn definitions(repository: &Repository) -> Vec<Definition<'_>> {
         }
     }
     all
+}
+
+/// Loads the Avro and Protobuf schemas, each with the value of `schema` that names it.
+pub fn binary_schemas(repository: &Repository) -> Vec<(String, Schema)> {
+    let binary = definitions(repository).into_iter().filter(|found| found.shape.is_none());
+    binary.filter_map(|found| Some((found.reference(), found.load(repository)?))).collect()
 }
 
 /// Follows references within a document.

@@ -12,7 +12,7 @@ use crate::feed::{Feed, OPTION};
 use crate::input::{Candidate, Catalog};
 use crate::log::Log;
 use crate::setup::{Context, Response, Setup};
-use crate::text::has_word;
+use crate::text::{distinct, has_word};
 
 /// Bounds the time for an application that accepts no input.
 const MAX_RUNS: usize = 16;
@@ -77,6 +77,7 @@ impl<'a> Planner<'a> {
         planner.feeds = options.input.iter().map(|topic| planner.topic_feed(topic)).collect();
         if options.input.is_empty() {
             let routes = planner.catalog.for_routes(options.input_http.as_deref()).into_iter();
+            let routes = routes.map(|guesses| context.recorded.add_to_route(guesses));
             planner.routes = routes.map(|all| planner.feed(&all[0].subject.clone(), all)).collect();
         }
         if options.input_http.is_some() {
@@ -102,7 +103,17 @@ impl<'a> Planner<'a> {
     }
 
     fn topic_feed(&self, input: &str) -> Feed {
-        self.feed(input, self.catalog.for_topic(input.split(':').next().unwrap_or(input)))
+        let topic = input.split(':').next().unwrap_or(input);
+        self.feed(input, self.context.recorded.add_to_topic(topic, self.catalog.for_topic(topic)))
+    }
+
+    /// Returns whether the next run has variables or servers that the last one lacked.
+    pub const fn has_new_setup(&self) -> bool {
+        !self.setup.changes.is_empty()
+    }
+
+    pub fn add_store(&mut self, key: &'static str) {
+        self.setup.add_store(key);
     }
 
     /// Counts a run, and says what is new in it.
@@ -113,6 +124,9 @@ impl<'a> Planner<'a> {
             let open = self.feeds.iter().filter(|feed| !feed.is_settled);
             changes.extend(open.map(|feed| match &feed.current[..] {
                 [only] => format!("an input for {} from {}", feed.name(), only.candidate.origin),
+                several if feed.is_mixed => {
+                    format!("{} types of events for {}", several.len(), feed.name())
+                }
                 several => format!("{} possible inputs for {}", several.len(), feed.name()),
             }));
         }
@@ -125,7 +139,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Takes the result of a run, and returns whether another one is needed.
-    pub fn observe(&mut self, found: Discovery) -> bool {
+    pub fn observe(&mut self, mut found: Discovery) -> bool {
         let run = &found.run;
         let log = Log::whole(run);
         self.setup.update(&found, &log);
@@ -134,8 +148,9 @@ impl<'a> Planner<'a> {
         if is_discovery {
             self.add_topics(&found);
         }
-        if self.setup.changes.is_empty() && !self.can_repair(run) {
-            self.add_responses(run, &log);
+        self.add_recorded_responses(run);
+        if self.setup.changes.is_empty() {
+            self.add_responses(run);
         }
         let is_changed = !self.setup.changes.is_empty();
         let waits_for_requests = is_discovery && run.exit.is_none() && !run.listeners.is_empty();
@@ -148,6 +163,11 @@ impl<'a> Planner<'a> {
         let goes_on = is_changed || (!is_blocked && self.feeds.iter().any(|feed| !feed.is_settled));
         self.accepts_requests = !is_blocked && !run.listeners.is_empty();
         if !self.works() || run.inputs.with_output >= self.result.run.inputs.with_output {
+            // No types are tried for a file of records, so those of the single record still hold.
+            if self.feeds.iter().any(|feed| feed.is_mixed) {
+                let earlier = std::mem::take(&mut self.result.event_types);
+                found.event_types = distinct(earlier.into_iter().chain(found.event_types));
+            }
             self.result = found;
         }
         goes_on && self.runs < self.last_run
@@ -199,15 +219,21 @@ impl<'a> Planner<'a> {
         self.questions.retain(|question| matches!(question, Question::Pattern { .. }));
     }
 
-    fn can_repair(&self, run: &FirstRun) -> bool {
-        run.flows.iter().any(|flow| {
-            let mut feeds = self.feeds.iter().filter(|feed| feed.name() == flow.origin);
-            feeds.any(|feed| feed.repaired(&Log::after_inputs(run, flow)).is_some())
-        })
+    /// Gives each call the response of the mock in the user's tests, if there was one.
+    fn add_recorded_responses(&mut self, run: &FirstRun) {
+        // Calls with and without tokens are listed separately, and the former come last.
+        let calls = run.stub_calls.iter().rev().filter(|call| !call.path.contains(['{', ' ']));
+        for new in calls.filter_map(|call| self.context.recorded.response(call)) {
+            let mut known = self.setup.responses.iter();
+            if !known.any(|known| known.service == new.service && known.request == new.request) {
+                self.setup.changes.push(format!("the recorded response to {}", new.request));
+                self.setup.responses.push(new);
+            }
+        }
     }
 
     /// Gives a body to the calls after which the application has failed.
-    fn add_responses(&mut self, run: &FirstRun, log: &Log) {
+    fn add_responses(&mut self, run: &FirstRun) {
         let has_failed = run.inputs.with_output == 0
             || run.flows.iter().any(|flow| Log::after_inputs(run, flow).error().is_some());
         let mut rejected = None;
@@ -219,6 +245,8 @@ impl<'a> Planner<'a> {
             match of_service.find(|known| known.request == request) {
                 // Calls with and without tokens are listed separately.
                 _ if call.path.contains(['{', ' ']) || !seen.insert(request.clone()) => continue,
+                // That response is valid, so the input is more likely to be the problem.
+                Some(known) if known.recorded_status.is_some() => continue,
                 Some(known) if run.has_outputs() || known.attempt == known.bodies.len() => continue,
                 Some(known) => {
                     known.attempt += 1;
@@ -228,7 +256,7 @@ impl<'a> Planner<'a> {
                     }
                 }
                 None => {
-                    let bodies = self.catalog.responses(call, &log.0);
+                    let bodies = self.catalog.responses(call);
                     responses.push(Response::new(&call.service, &request, bodies));
                 }
             }

@@ -1,13 +1,16 @@
 //! Writes the test file for the next run, and the one for the user.
 
 use seedlog_runner::{ConnectionAttempt, Discovery, Question};
+use serde_json::json;
 
 use super::Planner;
 use crate::draft::{Draft, ENV, HOSTS, Line, Table, key_text};
 use crate::feed::{Attempt, COUNT, Feed, OPTION, Outputs, Proposal};
 use crate::input::Encoding;
-use crate::log::Log;
+use crate::log::{Log, last_lines};
 use crate::options::Options;
+use crate::recorded::ORIGIN;
+use crate::text::distinct;
 
 const ROW_STEP: &str = "If the input refers to a row, add that to the file of the database, or \
     create it in a [[test.step]] or a [[test.process]].";
@@ -29,6 +32,22 @@ fn write_value<'a>(table: &'a mut Table, proposal: &Proposal, options: &Options)
     let given = options.value.as_ref().filter(|_| proposal.candidate.origin == OPTION);
     let line = table.set("value", given.unwrap_or(&proposal.value).as_str());
     line.comment(format!("From {}.", proposal.candidate.origin))
+}
+
+/// Writes the records of a feed with several types, in the format of `kcat -C -J`.
+fn write_records(draft: &mut Draft, feed: &Feed, is_alone: bool, path_for: PathFor<'_>) {
+    let lines = feed.current.iter().map(|Proposal { candidate, value }| {
+        let headers = candidate.encoding.headers.iter().filter_map(|it| it.split_once('='));
+        let headers = Vec::from_iter(headers.flat_map(<[&str; 2]>::from));
+        let line = json!({ "key": candidate.encoding.key, "headers": headers, "payload": value });
+        format!("{line}\n")
+    });
+    let path = path_for(&format!("{}.jsonl", feed.name()));
+    draft.files.insert(path.clone(), lines.collect());
+    let table = table_of(draft, feed, is_alone);
+    let encoding = &feed.current[0].candidate.encoding;
+    write_encoding(table, &Encoding { key: None, headers: Vec::new(), ..encoding.clone() });
+    table.set("input-records", path).comment(format!("One record of each type in {ORIGIN}."));
 }
 
 /// Writes the value of a feed that does not work, and marks it. A guess is left out.
@@ -124,6 +143,10 @@ impl Planner<'_> {
             write_value(&mut draft.test, proposal, options);
         }
         for (index, feed) in feeds.iter().enumerate() {
+            if feed.is_mixed {
+                write_records(&mut draft, feed, false, path_for);
+                continue;
+            }
             let table = table_of(&mut draft, feed, false);
             if let [only] = &feed.current[..] {
                 write_value(table, only, options);
@@ -139,6 +162,20 @@ impl Planner<'_> {
         self.setup.write(&mut draft, path_for);
         write_options(&mut draft, options);
         self.declare_topics(&mut draft, &feeds, &options.output);
+        draft.add_files("schema", &self.context.recorded.schemas, path_for);
+        draft
+    }
+
+    /// Returns the servers and the variables with which the user's own tests run.
+    pub fn draft_for_tests(&mut self, has_own_servers: bool, path_for: PathFor<'_>) -> Draft {
+        let options = self.context.options;
+        if has_own_servers {
+            self.setup.remove_guesses();
+        }
+        let mut draft = new_draft(options);
+        self.setup.write(&mut draft, path_for);
+        write_options(&mut draft, options);
+        self.declare_topics(&mut draft, &[], &[]);
         draft
     }
 
@@ -148,7 +185,7 @@ impl Planner<'_> {
         self.setup.forget_secrets();
         if self.works() {
             self.setup.prune(&self.result.run);
-            self.write_working(&mut draft, options);
+            self.write_working(&mut draft, options, path_for);
         } else {
             self.setup.remove_unread_variables(&Log::whole(&self.result.run));
         }
@@ -166,6 +203,7 @@ impl Planner<'_> {
             self.write_unfinished(&mut draft, options);
         }
         write_options(&mut draft, options);
+        draft.add_files("schema", &self.context.recorded.schemas, path_for);
         draft
     }
 
@@ -175,7 +213,7 @@ impl Planner<'_> {
         attempts.filter(|attempt| attempt.to.port != 0 || self.works())
     }
 
-    fn write_working(&self, draft: &mut Draft, options: &Options) {
+    fn write_working(&self, draft: &mut Draft, options: &Options, path_for: PathFor<'_>) {
         let working: Vec<&Feed> = self.feeds.iter().filter(|feed| feed.works()).collect();
         let others = self
             .feeds
@@ -222,6 +260,10 @@ impl Planner<'_> {
         for feed in &working {
             let name = feed.name();
             let Some(best) = &feed.best else { continue };
+            if feed.is_mixed && feed.is_settled {
+                write_records(draft, feed, self.feeds.len() == 1, path_for);
+                continue;
+            }
             let line =
                 write_value(table_of(draft, feed, self.feeds.len() == 1), &best.proposal, options);
             line.comments.extend(best.error.iter().map(|error| quote(Some(error))));
@@ -243,9 +285,15 @@ impl Planner<'_> {
 
     fn write_event_types(&self, draft: &mut Draft) {
         let Discovery { event_types, untested_types, .. } = &self.result;
+        let mut event_types = event_types.clone();
+        for feed in self.feeds.iter().filter(|feed| feed.is_mixed && feed.is_settled) {
+            let topic = if self.feeds.len() == 1 { "".into() } else { format!("{}:", feed.name()) };
+            let types = feed.current.iter().filter_map(|it| it.candidate.event_type.as_ref());
+            event_types.extend(types.map(|event_type| format!("{topic}{event_type}")));
+        }
         if !event_types.is_empty() {
-            let line = draft.test.set_list("event-type", event_types);
-            line.comment("The code has branches for these, and each had an output.");
+            let line = draft.test.set_list("event-type", &distinct(event_types));
+            line.comment("Each of these types has had an output, and gets its own faults.");
         }
         if !untested_types.is_empty() {
             draft.notes.push(format!(
@@ -294,6 +342,9 @@ impl Planner<'_> {
             let step = "The application read no input. Add what it lacks, such as a variable.";
             draft.notes.extend([step.into(), error]);
         }
+        let output = if run.flows.is_empty() { last_lines(log.0.lines()) } else { Vec::new() };
+        draft.notes.extend((!output.is_empty()).then(|| "Its last output:".into()));
+        draft.notes.extend(output.iter().map(|line| format!("| {line}")));
     }
 }
 

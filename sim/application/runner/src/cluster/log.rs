@@ -34,19 +34,20 @@ impl LogBatch {
     pub fn is_control(&self) -> bool {
         BatchHeader::parse(&self.bytes).is_ok_and(|header| header.is_control())
     }
+}
 
-    pub fn stored_records(&self, partition: i32) -> Vec<StoredRecord> {
-        let mut records = Vec::new();
-        for_each_record(std::slice::from_ref(&self.bytes), |_, record| {
-            records.push(StoredRecord {
-                partition,
-                key: record.key.map(Into::into),
-                value: record.value.map(Into::into),
-                headers: headers_in(record.headers).unwrap_or_default(),
-            });
+/// Returns the records in some batches of a partition.
+pub fn stored_records(batches: &[Bytes], partition: i32) -> Vec<StoredRecord> {
+    let mut records = Vec::new();
+    for_each_record(batches, |_, record| {
+        records.push(StoredRecord {
+            partition,
+            key: record.key.map(Into::into),
+            value: record.value.map(Into::into),
+            headers: headers_in(record.headers).unwrap_or_default(),
         });
-        records
-    }
+    });
+    records
 }
 
 fn headers_in(bytes: &[u8]) -> Option<Vec<Header<Vec<u8>>>> {

@@ -25,6 +25,7 @@ use crate::spec::StoredTopic;
 pub use committed::{CommittedRecord, CommittedRecords};
 pub use error::ClusterError;
 pub use kafka::{KafkaCluster, Target as Kafka, TargetError};
+pub use log::stored_records;
 pub use simulated::SimulatedCluster;
 #[cfg(test)]
 pub use status::LookupTimes;

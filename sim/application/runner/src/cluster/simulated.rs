@@ -303,7 +303,10 @@ impl Cluster for SimulatedCluster<'_> {
                     self.new_batches(PartitionId { topic: *id, partition: index }, &partition)?;
                 for batch in batches.iter().filter(|batch| !batch.is_control()) {
                     if batch.state? == Logged::Readable {
-                        records.extend(batch.stored_records(index));
+                        records.extend(super::stored_records(
+                            std::slice::from_ref(&batch.bytes),
+                            index,
+                        ));
                     }
                 }
             }

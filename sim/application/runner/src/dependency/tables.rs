@@ -201,6 +201,12 @@ impl TrialStores {
         lock(&self.shared).servers.iter().map(function).collect()
     }
 
+    /// Returns the data of each store that can write it as a file, with the option of that store.
+    pub fn dumps(&self) -> Vec<(&'static str, Result<String, StoreError>)> {
+        let dumps = self.map(|server| Some((server.product.option, server.store.dump()?)));
+        dumps.into_iter().flatten().collect()
+    }
+
     /// Gives up the servers, which keep running.
     pub fn take_servers(&mut self) -> Vec<Box<dyn TrialStore>> {
         self.sessions.clear();

@@ -1,5 +1,5 @@
-//! Copies of the first input of a topic in which one field has another value, such as another type
-//! of event.
+//! Copies of an input of a topic in which one field has another value, such as another type of
+//! event.
 
 use std::fmt::{self, Display, Formatter};
 use std::str::FromStr;
@@ -121,7 +121,10 @@ impl Stream {
         let own = all.iter().filter(|it| it.topic.as_ref().is_none_or(|it| *it == self.topic.name));
         let variants = own.map(|variant| {
             let location = format!("event-type {variant}");
-            let pattern = self.patterns[0].with_field(&variant.field);
+            // A record of this type may have fields that the first one lacks.
+            let mut samples = self.patterns.iter().take(MAX_EXAMINED);
+            let sample = samples.find(|it| it.constant_fields().contains(&variant.field));
+            let pattern = sample.unwrap_or(&self.patterns[0]).with_field(&variant.field);
             let pattern = pattern.map_err(|error| error.at(&location))?;
             Ok((variant.clone(), Pattern { location, ..pattern }))
         });

@@ -106,6 +106,8 @@ pub struct Parameters {
     pub dependencies: BTreeMap<String, String>,
     /// The assignments of `--env`, with their placeholders.
     pub variables: Vec<String>,
+    /// Whether it starts its own servers, so that no variable may name those of the trial.
+    pub has_own_servers: bool,
     /// The file that it reads as its standard input.
     pub stdin: Option<PathBuf>,
     /// `{dir}`.
@@ -177,13 +179,10 @@ impl Parameters {
         std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect_tree()
     }
 
-    /// Sets the environment of a command.
-    pub(super) fn export(&self, command: &mut Command, test: &Test) -> Result<(), ProcessError> {
+    /// Sets the usual variables to the addresses of the trial.
+    fn export_addresses(&self, command: &mut Command, test: &Test) {
         let inherited = self.inherited();
         let aliases = inherited.keys().filter(|name| is_spring_alias(name));
-        if self.image.is_none() {
-            command.envs(&self.file_variables).env("TMPDIR", &self.temporary);
-        }
         command.envs(aliases.map(|name| (name, &self.bootstrap)));
         let mut set = |names: &[&str], value: &str| {
             command.envs(names.iter().map(|name| (name, value)));
@@ -217,6 +216,17 @@ impl Parameters {
         // The first store wins a variable that several have.
         for variable in test.products().rev().flat_map(|product| product.variables) {
             set(variable.names, &self.fill(variable.value));
+        }
+    }
+
+    /// Sets the environment of a command.
+    pub(super) fn export(&self, command: &mut Command, test: &Test) -> Result<(), ProcessError> {
+        let inherited = self.inherited();
+        if self.image.is_none() {
+            command.envs(&self.file_variables).env("TMPDIR", &self.temporary);
+        }
+        if !self.has_own_servers {
+            self.export_addresses(command, test);
         }
         for name in test.products().flat_map(|product| product.removed_variables) {
             command.env_remove(name);

@@ -7,11 +7,12 @@ use super::event_types::{self, Source};
 use super::{Console, SearchError, advice, fallback, scheduler, with_context};
 use crate::clock::ClockKind;
 use crate::discovery::{FirstRun, TopicChoice};
+use crate::integration::{IntegrationRun, IntegrationTests};
 use crate::obstacle::{Failure, Obstacle};
 use crate::process::preset_variables;
 use crate::report::Effects;
 use crate::spec::Test;
-use crate::trial::{Context, End, run_without_faults};
+use crate::trial::{Context, End, run_integration_tests, run_without_faults};
 
 /// What a few short runs without faults have shown.
 #[derive(Clone, Debug, Default)]
@@ -130,6 +131,22 @@ pub fn first_run(test: &Test, console: &Console<'_>) -> Result<Discovery, FirstR
         run: found.test.secrets.redact(found.run).into_inner(),
         topics: found.choice,
         starts: found.starts,
+    })
+}
+
+/// Runs the user's own tests once with the servers of a test, and records what they do.
+///
+/// # Errors
+/// Returns why they could not be run. Their own failure is a part of the result.
+pub fn integration_run(
+    test: &Test,
+    tests: &IntegrationTests,
+    console: &Console<'_>,
+) -> Result<IntegrationRun, FirstRunError> {
+    run(test, console, |context, console| {
+        let test = &context.test.for_setup();
+        let context = &Context { test, clock: ClockKind::Real, probes: None, ..*context };
+        Ok(run_integration_tests(context, tests, console.progress)?)
     })
 }
 

@@ -59,7 +59,9 @@ use crate::trial::{Context, Finished, Seed, Shared, run_setup};
 use crate::undecided::ReasonId;
 pub use error::SearchError;
 use fallback::Fallback;
-pub use first_run::{Discovery, FirstRunError, first_run, image_variables, try_inputs};
+pub use first_run::{
+    Discovery, FirstRunError, first_run, image_variables, integration_run, try_inputs,
+};
 use monitor::Monitor;
 use scheduler::Jobs;
 pub use scope::Skipped;

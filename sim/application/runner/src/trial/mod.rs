@@ -19,7 +19,7 @@ mod tests;
 use seedlog_judge::trial as record;
 
 pub use context::{Context, Shared};
-pub use driver::run_setup;
+pub use driver::{run_integration_tests, run_setup};
 pub use error::Fatal;
 pub use machine::{Hint, silent_member};
 #[cfg(test)]

@@ -115,9 +115,8 @@ impl Attempt<'_> {
         self.finish(response, true);
     }
 
-    fn route(self, destination: Destination) -> io::Result<()> {
+    fn follow(self, route: Route, destination: Destination) -> io::Result<()> {
         let context = self.context;
-        let route = context.router.route(&destination);
         if matches!(route, Route::Refuse) {
             self.refuse();
             return Ok(());
@@ -151,8 +150,11 @@ pub fn connect(context: &Arc<Context>, call: &Call, address: SocketAddr) -> io::
     let destination = context.names.destination(address);
     let attempt = Attempt { context, call, name, socket, address };
     match own_listener(context, &destination)? {
-        Some(listener) => attempt.connect_to_own(listener),
-        None => attempt.route(destination)?,
+        Some(listener) => match context.router.route_to_own_port(destination.port()) {
+            Some(route) => attempt.follow(route, destination)?,
+            None => attempt.connect_to_own(listener),
+        },
+        None => attempt.follow(context.router.route(&destination), destination)?,
     }
     Ok(())
 }

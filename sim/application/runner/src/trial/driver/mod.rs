@@ -2,12 +2,14 @@
 //! `skipping` serves them. They run in private `networks`, each of which has a `router`.
 //! `commands` prepares the scripts of a trial,
 //! `setup` runs those that precede the application, and `containers` has the files of those that
-//! run in images. An `inspection` looks into the application.
+//! run in images. An `inspection` looks into the application. `integration` runs the user's own
+//! tests with the servers of a trial.
 
 mod commands;
 mod containers;
 mod inspection;
 mod instances;
+mod integration;
 mod liveness;
 mod networks;
 mod router;
@@ -34,6 +36,7 @@ use tracing::info;
 use self::commands::Commands;
 use self::inspection::Attachment;
 use self::instances::Instances;
+pub use self::integration::run_integration_tests;
 use self::liveness::Prober;
 use self::networks::Networks;
 use self::router::{TrialRouter, brokers};
@@ -230,6 +233,7 @@ impl<'a> Driver<'a> {
             brokers: brokers(&parameters.bootstrap),
             registry: registry.clone(),
             proxies: proxies.entrances(None),
+            observer: None,
         });
         let instances = Instances::new(context, parameters.clone(), router.clone());
         let commands = Commands { context, parameters: parameters.clone(), router };

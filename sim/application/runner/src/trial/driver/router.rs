@@ -15,6 +15,7 @@ use super::networks::Networks;
 use crate::dependency::Entrance;
 use crate::history::{ConnectionOutcome, HostPort, Name, TrialServer};
 use crate::instance::Instance;
+use crate::integration::Observer;
 use crate::network::{
     ConnectionAttempt, FirstPacket, Listeners, Opening, ServerKind, is_log_socket, is_update_check,
 };
@@ -38,6 +39,8 @@ pub struct TrialRouter {
     pub brokers: Vec<SocketAddr>,
     pub registry: RegistryServer,
     pub proxies: BTreeMap<Name, Entrance>,
+    /// Only the network of the user's own tests has this.
+    pub observer: Option<Arc<Observer>>,
 }
 
 pub fn brokers(bootstrap: &str) -> Vec<SocketAddr> {
@@ -177,7 +180,9 @@ impl Router for TrialRouter {
         let to = address_of(destination);
         let has_port =
             broker_ports.contains(to.port) || lock(state).server_ports.contains(&to.port);
-        if to.is_local() && has_port {
+        if let Some(route) = self.observer.as_ref().and_then(|observer| observer.route(&to)) {
+            return route;
+        } else if to.is_local() && has_port {
             return self.connect_to_port(to.port, Stage::Connecting).unwrap_or(Route::Refuse);
         } else if let Some(servers) = self.balanced_servers(&to) {
             let stream = servers.iter().find_map(|Server { instance, address }| {
@@ -202,6 +207,10 @@ impl Router for TrialRouter {
             Some(_) | None => None,
         };
         Route::Inspect { timeout }
+    }
+
+    fn route_to_own_port(&self, port: u16) -> Option<Route> {
+        self.observer.as_ref()?.route_to_own_port(port)
     }
 
     fn inspect(&self, destination: &Destination, bytes: &[u8], progress: Progress) -> Route {

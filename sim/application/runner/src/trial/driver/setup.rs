@@ -13,11 +13,11 @@ use crate::spec::{Fixtures, SetupJob, StoredTopic};
 use crate::trial::error::{Fatal, Stop};
 use crate::trial::machine::{Purpose, Setup, Trial};
 
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the last records of the command may take to be replicated.
 const REPLICATION_TIME: Duration = Duration::from_secs(10);
 /// Each trial writes them again.
-const MAX_RECORDS: usize = 10_000;
+pub(super) const MAX_RECORDS: usize = 10_000;
 
 pub struct Preparation<'a> {
     pub client: Client,
@@ -66,7 +66,7 @@ impl<'a> Driver<'a> {
     }
 
     /// Describes what the commands have tried in vain.
-    fn refusals(&mut self) -> Result<Vec<String>, Fatal> {
+    pub(super) fn refusals(&mut self) -> Result<Vec<String>, Fatal> {
         self.instances.record_attempts(self.trial.history_mut())?;
         if self.lacks_copy() {
             return Ok(Vec::new());
@@ -105,7 +105,7 @@ impl<'a> Driver<'a> {
         Err(Fatal::Preparation { client, reason: reasons.join("; ") })
     }
 
-    fn serve_briefly(&mut self) -> Result<(), Fatal> {
+    pub(super) fn serve_briefly(&mut self) -> Result<(), Fatal> {
         match self.serve(self.cluster.now() + POLL_INTERVAL) {
             Err(Stop::Fatal(fatal)) => Err(fatal),
             _ if (self.context.workspace.is_interrupted)() => Err(failure("was interrupted")),
@@ -167,15 +167,20 @@ impl<'a> Driver<'a> {
     }
 }
 
-/// Runs the setup with the servers of a trial. The context must have the real clock.
-pub fn run_setup(context: &Context<'_>, progress: &dyn Fn(&str)) -> Result<SetupResult, Fatal> {
+/// Does some work with the servers of a trial, but without its instances and its inputs. `name` is
+/// that of its directory. The context must have the real clock.
+pub(super) fn with_servers<T>(
+    context: &Context<'_>,
+    name: &str,
+    work: impl Fn(&mut Driver<'_>) -> Result<T, Fatal>,
+) -> Result<T, Fatal> {
     let Context { test, inputs, clock, .. } = *context;
     with_tls_restart(test, || {
         loop {
             let sockets = SocketThread::start();
             let sockets = sockets.map_err(|source| ClusterError::Runtime { source })?;
             let _runtime = sockets.enter();
-            let root = context.workspace.directory.join("setup");
+            let root = context.workspace.directory.join(name);
             let _ = seedlog_image::remove(&root);
             let caller = Caller { is_aborted: &|_| false, next_job: &|_| None, hint: &|_| {} };
             let trial = Trial::new(
@@ -183,11 +188,16 @@ pub fn run_setup(context: &Context<'_>, progress: &dyn Fn(&str)) -> Result<Setup
                 Purpose::Discovery,
             );
             let mut driver = Driver::new(context, &caller, trial, &root, None)?;
-            let result = driver.run_setup(progress);
+            let result = work(&mut driver);
             if !driver.lacks_copy() {
                 return result;
             }
             context.shared.needs_copy.store(true, Ordering::Relaxed);
         }
     })
+}
+
+/// Runs the setup with the servers of a trial. The context must have the real clock.
+pub fn run_setup(context: &Context<'_>, progress: &dyn Fn(&str)) -> Result<SetupResult, Fatal> {
+    with_servers(context, "setup", |driver| driver.run_setup(progress))
 }
