@@ -293,6 +293,8 @@ fn only_own_unix_sockets_are_reachable() {
         UnixStream::connect("link").unwrap_err();
         let _own = UnixListener::bind("my own").unwrap();
         UnixStream::connect("my own").unwrap();
+        fs::rename("my own", "renamed").unwrap();
+        UnixStream::connect("renamed").unwrap();
         return;
     }
     // The path of a socket must be short.

@@ -213,6 +213,12 @@ pub fn decide(context: &Context, call: &Call) -> Option<io::Result<Response>> {
 fn rename(context: &Context, call: &Call, from: Place, to: Place) -> io::Result<Response> {
     let from = path_at(context, call, from, Last::Keep)?;
     let to = path_at(context, call, to, Last::Keep)?;
+    // A JVM gives its socket the final name once it listens. If the name is taken, the call may
+    // fail, and must not make the socket of another program reachable.
+    if context.files.has_bound(&from) && !context.files.exists(&to) {
+        context.router.bound_socket(&to);
+        context.files.add_socket(to.clone());
+    }
     let flags = if call.number() == libc::SYS_renameat2 { call.int(4).cast_unsigned() } else { 0 };
     if flags & !libc::RENAME_NOREPLACE != 0 || !moves::needs_help(&context.files, &from, &to) {
         return Ok(Response::Continue);

@@ -135,8 +135,12 @@ impl Files {
         lock(&self.sockets).insert(path);
     }
 
+    pub(super) fn has_bound(&self, path: &Path) -> bool {
+        lock(&self.sockets).contains(path)
+    }
+
     pub(super) fn has_socket(&self, path: &Path) -> bool {
-        is_below_any(path, &self.rules.own) || lock(&self.sockets).contains(path)
+        is_below_any(path, &self.rules.own) || self.has_bound(path)
     }
 
     /// Returns whether a path is in an entry of a temporary directory that a command of the test
