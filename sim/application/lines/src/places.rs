@@ -16,7 +16,7 @@ use crate::program::{Located, Program};
 struct Methods {
     /// No other library has a method with one of these names.
     distinct: &'static [&'static str],
-    /// These count only for an object that is named after one of `receivers`.
+    /// Names that start with these count only for an object that is named after one of `receivers`.
     common: &'static [&'static str],
     receivers: &'static [&'static str],
 }
@@ -30,7 +30,7 @@ const SENDS: Methods = Methods {
         "senddefault",
         "writemessages",
     ],
-    common: &["send", "sendbatch", "sendmessage", "sendmessages", "input", "emit", "publish"],
+    common: &["send", "input", "emit", "publish"],
     receivers: &["producer", "template", "emitter", "kafka", "bridge", "publisher", "transaction"],
 };
 
@@ -66,7 +66,8 @@ impl Methods {
     fn has(&self, call: &Call) -> bool {
         let name = letters(&call.name);
         let has_receiver = self.receivers.iter().any(|word| call.receiver.contains(word));
-        self.distinct.contains(&&*name) || (self.common.contains(&&*name) && has_receiver)
+        let is_common = self.common.iter().any(|start| name.starts_with(start));
+        self.distinct.contains(&&*name) || (is_common && has_receiver)
     }
 }
 
@@ -115,15 +116,32 @@ impl Program {
     /// Returns the line that has sent to a topic. `written` are all topics that the process wrote.
     #[must_use]
     pub fn send_to(&self, topic: &str, written: &[&str], lines: &Lines) -> Option<Place> {
-        let names = |call: &Call, topic: &str| {
+        let names = |(place, call): &(Place, &Call), topic: &str| {
             call.arguments.iter().any(|value| self.texts_of(value).contains(&topic))
+                || self.is_in_function_for(place, topic)
         };
         let mut sends = self.calls_of(&SENDS, lines);
-        // A send whose topic is in a variable may go to any.
-        sends.retain(|(_, call)| {
-            names(call, topic) || !written.iter().any(|other| names(call, other))
+        let unnamed = written.iter().filter(|it| !sends.iter().any(|send| names(send, it)));
+        let unnamed = Vec::from_iter(unnamed);
+        // One line may have written them all, but so may a method that is not known here.
+        if unnamed.len() > 1 && unnamed.contains(&&topic) {
+            return None;
+        }
+        // A send whose topic is in a variable may go to any, unless another topic has no other.
+        let may_be_any = unnamed.is_empty() || unnamed == [&topic];
+        sends.retain(|send| {
+            names(send, topic) || (may_be_any && !written.iter().any(|other| names(send, other)))
         });
         only(sends.into_iter().map(|(place, _)| place))
+    }
+
+    /// Returns whether a line is in a function such as `sendInvoices`, for the topic `invoices`.
+    fn is_in_function_for(&self, place: &Place, topic: &str) -> bool {
+        let blocks = self.files[&place.file].blocks.iter();
+        let mut names = blocks.filter(|it| it.body.contains(&place.line)).filter_map(Block::name);
+        names.any(|name| {
+            SENDS.common.iter().any(|verb| letters(name) == format!("{verb}{}", letters(topic)))
+        })
     }
 
     /// Returns the line that has committed offsets, or has marked them for a commit.

@@ -339,6 +339,18 @@ fn two_sends_that_may_have_the_same_topic_give_no_place() {
 }
 
 #[test]
+fn one_known_send_is_not_taken_for_two_topics() {
+    let send = |source, topic| {
+        let case = Case::new("app.py", source);
+        line(case.program.send_to(topic, &["kept", "deleted"], &case.normal))
+    };
+    assert_eq!(send("one_producer.send(a) #i\nother.notify(b) #i", "deleted"), None);
+    let named = "def keep(a):\n  one_producer.send(a) #i\n\
+        def send_deleted(b):\n  other_producer.send_json(b) #i";
+    assert_eq!([send(named, "kept"), send(named, "deleted")], [Some(2), Some(4)]);
+}
+
+#[test]
 fn a_log_may_end_in_the_middle_of_an_entry() {
     let mut lines = Lines::default();
     let text = "lines\t1,2\ta.py\nold-java\t17\nline\t1\t9\ta.py\nline\t1\t5\ta.py\nline\t2\t7\ta";

@@ -187,3 +187,20 @@ fn only_the_repetitions_of_an_error_have_the_same_text() {
         assert_eq!(errors[0].message == errors[1].message, is_same);
     }
 }
+
+#[test]
+fn an_error_after_the_commit_of_an_input_is_not_its_place() {
+    let error = "ERROR cannot send\n at shop.Mails.send(Mails.java:7)";
+    for (delay, has_place) in [(0, true), (900, false)] {
+        let mut builder = Builder::new();
+        builder.inputs(1).call("POST /mails", 0..1, fail).wait(1).commit(1);
+        let job = Job { id: 0, case: Case::new(Vec::new(), Position::Middle, false) };
+        let mut trial = builder.finish(job);
+        let call = &trial.history.calls()[0];
+        let (at, process) = (call.at + std::time::Duration::from_millis(delay), call.by.name());
+        let note = |line: &str| Note { at, process: process.clone(), message: line.into() };
+        trial.log.extend(error.lines().map(note));
+        trial.observations.sources.insert("shop/Mails.java".into(), "Mails.java".into());
+        assert_eq!(TrialLog::new(&trial).place_for(0).is_some(), has_place, "{delay}");
+    }
+}
