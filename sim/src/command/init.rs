@@ -33,7 +33,7 @@ pub fn command(args: &InitArgs) -> Result<u8, CommandError> {
         }
         result => result?,
     };
-    let files = [vec![DEFAULT_FILE.into()], written.other_files].concat().join(" and ");
+    let files = [vec![DEFAULT_FILE.into()], written.other_files].concat().join(", ");
     let is_complete = written.marked_line.is_none()
         && written.disabled_key.is_none()
         && written.effects.is_none();

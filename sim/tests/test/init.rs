@@ -1,8 +1,9 @@
-//! The questions of `sim init`, through a pseudoterminal.
+//! The questions of `sim init`, through a pseudoterminal, and what it learns from a user's tests.
 #![expect(clippy::disallowed_methods, reason = "it has real processes")]
 
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::sync::mpsc::{self, Receiver};
@@ -52,6 +53,56 @@ async fn application() {
             };
             producer.send(invoice).await.expect("the invoice is acknowledged");
         }
+    }
+}
+
+/// Sends a request to Docker's API, and returns the body of the response.
+fn docker(request: &str, body: &str) -> serde_json::Value {
+    let host = env::var("DOCKER_HOST").expect("the test sets it");
+    let mut engine = TcpStream::connect(host.trim_start_matches("tcp://")).expect("it listens");
+    write!(engine, "{request} HTTP/1.1\r\nContent-Length: {}\r\n\r\n{body}", body.len())
+        .expect("the connection is open");
+    let response = std::io::read_to_string(engine).expect("the response is text");
+    let (_, body) = response.split_once("\r\n\r\n").expect("it has a head");
+    serde_json::from_str(body).unwrap_or_default()
+}
+
+fn start_kafka_container() -> String {
+    let unknown = docker("POST /v1.44/containers/create", r#"{"Image":"example/mail:2"}"#);
+    assert!(unknown["Id"].is_null());
+    let config = r#"{"Image":"apache/kafka:4.1.0","ExposedPorts":{"9092/tcp":{}}}"#;
+    let created = docker("POST /v1.44/containers/create", config);
+    let id = created["Id"].as_str().expect("the image is known");
+    docker(&format!("POST /v1.44/containers/{id}/start"), "");
+    let ports =
+        &docker(&format!("GET /v1.44/containers/{id}/json"), "")["NetworkSettings"]["Ports"];
+    format!("localhost:{}", ports["9092/tcp"][0]["HostPort"].as_str().expect("it is mapped"))
+}
+
+/// Is the integration test of [`application`]. Without an address, it starts a container.
+#[tokio::test]
+#[ignore = "other tests start it"]
+async fn own_tests() {
+    let given = env::var("KAFKA_BOOTSTRAP_SERVERS");
+    let servers = given.clone().unwrap_or_else(|_| start_kafka_container());
+    let config =
+        Config::new().set("bootstrap.servers", &servers).set("auto.offset.reset", "earliest");
+    let producer = Producer::start(&config).expect("the settings are valid");
+    let password = env::var("SHOP_PASSWORD").expect("the test sets it");
+    let value = format!(r#"{{"plan":"gold","size":3,"note":"a1","echo":"{password}"}}"#);
+    let order = SendRecord {
+        topic: "orders".into(),
+        partition: None,
+        key: None,
+        value: Some(value.into()),
+        headers: vec![("tenant".into(), Some("north".into()))],
+        timestamp: None,
+    };
+    producer.send(order).await.expect("the order is acknowledged");
+    if given.is_ok() {
+        let mut consumer = Consumer::in_group(&config, "test", &["invoices".into()])
+            .expect("the settings are valid");
+        while consumer.poll().await.expect("the topic can be read").iter().next().is_none() {}
     }
 }
 
@@ -212,4 +263,44 @@ fn without_a_user_no_failed_guess_is_kept() {
     let in_ci = project("init-ci", "");
     Session::start(&in_ci, "true").finish("next:", 3);
     assert_eq!(test_file(&in_ci), test_file(&piped));
+}
+
+fn learn_from_tests(directory: &Path, expected: &str) {
+    let tests = "./program --exact init::own_tests --ignored";
+    let mut sim = super::sim(directory);
+    sim.args(["init", "--tests", tests, "--", "sh shop"]).env("SHOP_PASSWORD", PASSWORD);
+    expect(super::finish(sim.spawn().expect("sim starts")), 0, expected);
+    let file = test_file(directory);
+    let value = r#"value = '{"plan":"gold","size":3,"note":"a{token}","echo":"test"}'"#;
+    assert!(file.contains(value) && file.contains("header = \"tenant=north\""), "{file}");
+}
+
+#[test]
+fn tests_with_containers_give_the_input() {
+    if skip_without_namespaces() {
+        return;
+    }
+    let directory = project("init-containers", "");
+    fs::write(directory.join("requirements.txt"), "testcontainers").expect("it is writable");
+    learn_from_tests(&directory, "has no server for the image example/mail:2");
+}
+
+#[test]
+fn the_application_runs_beside_other_tests() {
+    if skip_without_namespaces() {
+        return;
+    }
+    let directory = project("init-beside", "");
+    learn_from_tests(&directory, "tests: passed; 1 record in orders, 1 record in invoices");
+}
+
+#[test]
+fn an_application_that_does_not_start_is_quoted() {
+    if skip_without_namespaces() {
+        return;
+    }
+    let directory = project("init-no-start", "echo reading a.conf; echo no licence; exit 1\n");
+    expect(run(&directory, &["init", "--", "sh shop"]), 3, "exited with code 1: no licence");
+    let file = test_file(&directory);
+    assert!(file.contains("# | reading a.conf\n# | no licence\n"), "{file}");
 }

@@ -145,8 +145,8 @@ fn record_tests(
         && run_once(&mut planner, context, console, starts)?
         && planner.has_new_setup()
     {}
-    let tests = IntegrationTests { command, has_own_servers };
-    let run = integration::run(planner, context, &tests, console)?;
+    let tests = IntegrationTests { command, has_own_servers, ..IntegrationTests::default() };
+    let run = integration::run(planner, context, tests, console)?;
     run.log.iter().for_each(|line| (console.detail)(line));
     // What the tests take from files under version control is no secret from the test file.
     let mut private = SecretDetector::default();

@@ -14,7 +14,7 @@ use crate::setup::Context;
 /// The libraries with which tests start Kafka themselves.
 const SERVER_LIBRARIES: &str = "testcontainers Testcontainers dockertest EmbeddedKafka \
     embedded-kafka quarkus-junit";
-/// A run ends when the tests ask for a store that it lacks.
+/// A run ends when the tests ask for a store that it lacks, or for other data in one.
 const MAX_RUNS: usize = 4;
 
 /// Returns whether the repository has tests that start Kafka.
@@ -30,21 +30,29 @@ pub fn has_own_servers(repository: &Repository) -> bool {
 pub fn run(
     mut planner: Planner<'_>,
     context: Context<'_>,
-    tests: &IntegrationTests,
+    mut tests: IntegrationTests,
     console: &Console<'_>,
 ) -> Result<IntegrationRun, Error> {
+    if tests.has_own_servers {
+        planner.remove_guesses();
+    }
     let mut runs = 0;
     loop {
         runs += 1;
         let scratch = Scratch::new()?;
-        let draft = planner.draft_for_tests(tests.has_own_servers, &|name| scratch.path_of(name));
+        let draft = planner.draft_for_tests(&|name| scratch.path_of(name));
         let test = scratch.load(draft, context)?;
-        let result = test.and_then(|test| seedlog_runner::integration_run(&test, tests, console));
+        let result = test.and_then(|test| seedlog_runner::integration_run(&test, &tests, console));
         match result {
-            Ok(run) if run.missing_stores.is_empty() || runs == MAX_RUNS => return Ok(run),
-            Ok(run) => run.missing_stores.iter().for_each(|store| planner.add_store(store)),
+            Ok(run) if run.requested_stores.is_empty() || runs == MAX_RUNS => return Ok(run),
+            Ok(run) => {
+                for (store, sql) in run.requested_stores {
+                    tests.loaded_stores.extend(sql.is_some().then_some(store));
+                    planner.set_store_of_tests(store, sql);
+                }
+            }
             Err(FirstRunError::Store(reason)) => {
-                drop(planner.recover(FirstRunError::Store(reason))?)
+                planner.recover(FirstRunError::Store(reason))?;
             }
             Err(error) => return Err(error.into()),
         }

@@ -245,7 +245,7 @@ impl<'a> Setup<'a> {
         }
     }
 
-    pub fn add_store(&mut self, key: &'static str) {
+    fn add_store(&mut self, key: &'static str) {
         let Context { options, repository, spring, .. } = self.context;
         if self.has_store(key) {
             return;
@@ -316,7 +316,10 @@ impl<'a> Setup<'a> {
         self.stores.contains_key(key) || self.context.options.keys().contains_key(key)
     }
 
-    /// Leaves out what was guessed for the application, because its tests have their own settings.
+    pub fn set_store(&mut self, key: &'static str, content: Option<Script>) {
+        self.stores.insert(key, [content].into());
+    }
+
     pub fn remove_guesses(&mut self) {
         self.variables.clear();
         self.stores.values_mut().for_each(|contents| *contents = [None].into());

@@ -177,7 +177,8 @@ fn migrations_run_forward_in_the_order_of_their_versions() {
     for [first, second, third, undo] in series {
         let repository = repository(&format!(
             "== db/{third}\nC;\n== db/{undo}\nX;\n== db/{second}\nB;\n-- +goose Down\nX;\n\
-             == db/{first}\ncreate user u password 'p';\ncreate table a;"
+             == db/{first}\ncreate user u password 'p;';\ncomment on role u is 'a';\n\
+             alter default privileges\n grant select on tables to u;\ncreate table a;"
         ));
         let script = choices(&repository, &Spring::default(), Dialect::Postgres).remove(0).unwrap();
         let sql: String = script.text.lines().filter(|line| !line.starts_with("--")).collect();

@@ -78,7 +78,8 @@ fn statements(file: &File) -> String {
         regex!(r"(?i)--\s*(\+goose down|\+migrate down|migrate:down|down migration|create above)");
     let administration = regex!(
         r"(?im)^[ \t]*(?:(?:(?:create|alter|drop)\s+(?:database|user",
-        r"|role)|grant|revoke|set password)\s[^;]*;",
+        r"|role|default\s+privileges)|comment\s+on\s+(?:database|role)",
+        r"|grant|revoke|set password)\s(?:'[^']*'|[^;'])*;",
         r"|\\c(?:onnect)?\s.*|select\s+'create database[^\\]*\\gexec)"
     );
     administration.replace_all(down.split(&text).next().unwrap_or(""), "").into()

@@ -9,8 +9,10 @@ use seedlog_runner::{DiscoveredRole, Discovery, Effects, FirstRun, FirstRunError
 
 pub use self::gaps::{Gap, TypedInput};
 use crate::feed::{Feed, OPTION};
+use crate::hints::migrations::Script;
 use crate::input::{Candidate, Catalog};
 use crate::log::Log;
+use crate::recorded::{MockResponse, ORIGIN};
 use crate::setup::{Context, Response, Setup};
 use crate::text::{distinct, has_word};
 
@@ -112,8 +114,14 @@ impl<'a> Planner<'a> {
         !self.setup.changes.is_empty()
     }
 
-    pub fn add_store(&mut self, key: &'static str) {
-        self.setup.add_store(key);
+    /// Leaves out what was guessed for the application, because its tests have their own settings.
+    pub fn remove_guesses(&mut self) {
+        self.setup.remove_guesses();
+    }
+
+    pub fn set_store_of_tests(&mut self, key: &'static str, sql: Option<String>) {
+        let script = |text| Script { origin: ORIGIN.into(), text, is_verbatim: false };
+        self.setup.set_store(key, sql.map(script));
     }
 
     /// Counts a run, and says what is new in it.
@@ -223,11 +231,15 @@ impl<'a> Planner<'a> {
     fn add_recorded_responses(&mut self, run: &FirstRun) {
         // Calls with and without tokens are listed separately, and the former come last.
         let calls = run.stub_calls.iter().rev().filter(|call| !call.path.contains(['{', ' ']));
-        for new in calls.filter_map(|call| self.context.recorded.response(call)) {
+        for call in calls {
+            let request = format!("{} {}", call.method, call.path);
             let mut known = self.setup.responses.iter();
-            if !known.any(|known| known.service == new.service && known.request == new.request) {
-                self.setup.changes.push(format!("the recorded response to {}", new.request));
-                self.setup.responses.push(new);
+            if !known.any(|known| known.service == call.service && known.request == request)
+                && let Some(MockResponse { status, body }) = self.context.recorded.response(call)
+            {
+                self.setup.changes.push(format!("the recorded response to {request}"));
+                let response = Response::new(&call.service, &request, vec![body]);
+                self.setup.responses.push(Response { recorded_status: Some(status), ..response });
             }
         }
     }

@@ -167,11 +167,8 @@ impl Planner<'_> {
     }
 
     /// Returns the servers and the variables with which the user's own tests run.
-    pub fn draft_for_tests(&mut self, has_own_servers: bool, path_for: PathFor<'_>) -> Draft {
+    pub fn draft_for_tests(&self, path_for: PathFor<'_>) -> Draft {
         let options = self.context.options;
-        if has_own_servers {
-            self.setup.remove_guesses();
-        }
         let mut draft = new_draft(options);
         self.setup.write(&mut draft, path_for);
         write_options(&mut draft, options);
@@ -340,7 +337,8 @@ impl Planner<'_> {
             draft.table(ENV).set(&name, "").mark(["Set this variable.".into(), error]);
         } else if best.is_none() {
             let step = "The application read no input. Add what it lacks, such as a variable.";
-            draft.notes.extend([step.into(), error]);
+            draft.notes.push(step.into());
+            draft.notes.extend(log.error().map(|_| error));
         }
         let output = if run.flows.is_empty() { last_lines(log.0.lines()) } else { Vec::new() };
         draft.notes.extend((!output.is_empty()).then(|| "Its last output:".into()));

@@ -55,6 +55,13 @@ fn literal(bytes: &[u8]) -> String {
     as_text(bytes).map_or_else(|| bytes.chunks(MAX_HEX_BYTES).map(hex).collect(), str::to_owned)
 }
 
+impl Replacement {
+    fn apply(&self, text: &str) -> Option<String> {
+        let place = whole_words(text, &self.old).next()?;
+        Some([&text[..place.start], &self.new, &text[place.end..]].concat())
+    }
+}
+
 impl Tokenized {
     pub fn has_id_in(&self, text: &str) -> bool {
         self.replacements.iter().any(|id| has_whole_word(text, &id.old))
@@ -62,20 +69,22 @@ impl Tokenized {
 
     /// Replaces its IDs in the text of a key, a header or a field.
     fn in_text(&self, text: &str) -> Option<String> {
-        self.replacements.iter().find_map(|Replacement { old, new }| {
-            let place = whole_words(text, old).next()?;
-            let may_be_replaced = old == text || old.len() >= MIN_EMBEDDED_LENGTH;
-            may_be_replaced.then(|| [&text[..place.start], new, &text[place.end..]].concat())
+        let mut ids = self.replacements.iter();
+        ids.find_map(|id| {
+            id.apply(text).filter(|_| id.old == text || id.old.len() >= MIN_EMBEDDED_LENGTH)
         })
     }
 
-    /// Replaces its IDs in other JSON. A short one may equal an amount, so its field must be an ID.
+    /// A short ID may equal an amount, so its field must be an ID too.
+    fn in_field(&self, field: &Scalar<'_>) -> Option<String> {
+        let may_be_id = IdKind::of(field.name).is_some()
+            || (field.is_string && field.text.len() >= MIN_EMBEDDED_LENGTH);
+        self.in_text(field.text).filter(|_| may_be_id)
+    }
+
+    /// Replaces its IDs in other JSON.
     pub fn with_same_ids(&self, json: &str) -> String {
-        record::replace(json, |scalar| {
-            let may_be_id = IdKind::of(scalar.name).is_some()
-                || (scalar.is_string && scalar.text.len() >= MIN_EMBEDDED_LENGTH);
-            self.in_text(scalar.text).filter(|_| may_be_id)
-        })
+        record::replace(json, |field| self.in_field(field))
     }
 
     /// Equal keys would all go to one partition, so the key gets a token in any case.
@@ -135,11 +144,10 @@ fn json_forms(json: &str, is_in_output: &dyn Fn(&str) -> bool) -> Vec<Tokenized>
         let reaches_output = chosen.iter().any(|(_, id)| is_in_output(&id.old));
         let mut form = Tokenized { template: json.into(), reaches_output, replacements: vec![] };
         form.replacements = distinct(chosen.iter().map(|(_, id)| id.clone()));
-        let in_chosen = record::replace(json, |scalar| {
-            let is_chosen = chosen.iter().any(|(field, _)| field.bytes == scalar.bytes);
-            form.in_text(scalar.text).filter(|_| is_chosen)
+        form.template = record::replace(json, |scalar| {
+            let own = chosen.iter().find(|(field, _)| field.bytes == scalar.bytes);
+            own.and_then(|(_, id)| id.apply(scalar.text)).or_else(|| form.in_field(scalar))
         });
-        form.template = form.with_same_ids(&in_chosen);
         form
     };
     let own = Vec::from_iter(all.iter().filter(|(field, _)| field.is_own_id()));

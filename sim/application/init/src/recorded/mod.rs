@@ -10,6 +10,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use seedlog_judge::rules::Rule;
 use seedlog_runner::{IntegrationRun, StubCall};
 
 use self::decoding::{Content, Decoder, Sample};
@@ -17,7 +18,6 @@ use self::ids::{Tokenized, has_whole_word};
 use crate::hints::migrations::Script;
 use crate::input::{Candidate, Encoding, record};
 use crate::repository::Repository;
-use crate::setup::Response;
 use crate::text::{distinct, shared_words};
 
 pub const ORIGIN: &str = "your tests";
@@ -36,6 +36,11 @@ struct Call {
     body: String,
     status: u16,
     response: String,
+}
+
+pub struct MockResponse {
+    pub status: u16,
+    pub body: String,
 }
 
 #[derive(Default)]
@@ -58,7 +63,9 @@ fn public_dump(sql: &str, hide: &dyn Fn(&str) -> String) -> String {
         is_data &= line != r"\.";
         if is_data {
             public += &Vec::from_iter(line.split('\t').map(hide)).join("\t");
-        } else if !line.starts_with(r"\restrict") && !line.starts_with(r"\unrestrict") {
+        } else if line.starts_with(r"\restrict") || line.starts_with(r"\unrestrict") {
+            continue;
+        } else {
             public += line;
         }
         public.push('\n');
@@ -114,7 +121,9 @@ impl Recorded {
             })
         });
         let mut initial_rows = BTreeMap::new();
-        for rows in run.rows.iter().filter(|rows| rows.sql.contains("\nCREATE TABLE ")) {
+        // Tests that have not got as far as a record may have created only some of the tables.
+        let with_tables = run.rows.iter().filter(|rows| rows.sql.contains("\nCREATE TABLE "));
+        for rows in with_tables.filter(|_| !samples.is_empty()) {
             initial_rows.entry(rows.store).or_insert_with(|| public_dump(&rows.sql, hide));
         }
         Recorded {
@@ -151,9 +160,16 @@ impl Recorded {
         let topic = &self.samples[input].topic;
         let later = self.samples[input + 1..].iter();
         let records = later.filter(|other| other.topic != *topic || topic.is_empty());
+        let records = records.filter(|other| !Rule::RejectionName.matches(&other.topic));
         let calls = self.calls.iter().flat_map(|call| [&call.path, &call.body]);
         let mut outputs = records.map(|it| &it.text).chain(calls).chain([&self.all_rows]);
         outputs.any(|output| has_whole_word(output, value))
+    }
+
+    /// Returns whether the application has copied a record to a topic for failures.
+    fn is_rejected(&self, input: &Sample) -> bool {
+        let mut copies = self.samples.iter().filter(|other| other.content == input.content);
+        copies.any(|copy| copy.topic != input.topic && Rule::RejectionName.matches(&copy.topic))
     }
 
     /// Returns whether a record has an ID of an earlier one in another topic, and so is an output.
@@ -190,7 +206,7 @@ impl Recorded {
                 candidate.score = SCORE;
                 candidate.event_type = own_type.as_ref().map(|it| format!("{}={}", it.0, it.1));
                 // A record without any output may be a bad one, with which a test checks an error.
-                ranked.push(((!form.reaches_output, rank), candidate));
+                ranked.push(((self.is_rejected(sample), !form.reaches_output, rank), candidate));
             }
         }
         ranked.sort_by_key(|(rank, _)| *rank);
@@ -238,7 +254,7 @@ impl Recorded {
     }
 
     /// Returns what a mock has responded to such a call, with the token in place of the IDs.
-    pub fn response(&self, call: &StubCall) -> Option<Response> {
+    pub fn response(&self, call: &StubCall) -> Option<MockResponse> {
         let calls = self.calls.iter().rev().filter(|recorded| recorded.method == call.method);
         let scored = calls.filter_map(|it| Some((common_segments(&call.path, &it.path)?, it)));
         let (_, recorded) = scored.max_by_key(|(score, _)| *score)?;
@@ -249,8 +265,6 @@ impl Recorded {
             Some(form) => form.with_same_ids(&recorded.response),
             None => recorded.response.clone(),
         };
-        let request = format!("{} {}", call.method, call.path);
-        let response = Response::new(&call.service, &request, vec![body]);
-        Some(Response { recorded_status: Some(recorded.status), ..response })
+        Some(MockResponse { status: recorded.status, body })
     }
 }

@@ -47,7 +47,9 @@ const EMPTY_POSTGRES: &str = "DO $$ DECLARE name text; BEGIN
 #[derive(Default)]
 pub struct Servers {
     pub ports: BTreeMap<&'static str, u16>,
-    pub sessions: BTreeMap<&'static str, Box<dyn SqlSession>>,
+    /// Those that have run the scripts of a container already.
+    pub loaded_stores: BTreeSet<&'static str>,
+    pub postgres: Option<Box<dyn SqlSession>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -73,7 +75,7 @@ pub struct State {
     servers: Servers,
     /// The ID of a container is its index.
     containers: Vec<Container>,
-    pub missing_stores: BTreeSet<&'static str>,
+    pub requested_stores: BTreeMap<&'static str, Option<String>>,
     pub problems: Vec<String>,
 }
 
@@ -177,6 +179,30 @@ impl Container {
         }
     }
 
+    /// Returns the SQL that the image would run at its start, if the container has any scripts.
+    fn initial_data(&self, store: &str) -> Option<String> {
+        let variable = |name: &str| {
+            let mut all = self.config.env.as_array()?.iter().filter_map(Value::as_str);
+            all.find_map(|assignment| assignment.strip_prefix(name)?.strip_prefix('='))
+        };
+        let is_identifier =
+            |name: &&str| name.chars().all(|it| it.is_alphanumeric() || "_-".contains(it));
+        let named = |name| variable(name).filter(is_identifier).filter(|it| *it != "postgres");
+        let mut sql = String::new();
+        if store == "postgres" {
+            sql.extend(
+                named("POSTGRES_USER").map(|name| format!("CREATE ROLE \"{name}\" SUPERUSER;\n")),
+            );
+            let create = |name| format!("CREATE DATABASE \"{name}\";\n\\connect \"{name}\"\n");
+            sql.extend(named("POSTGRES_DB").map(create));
+        } else {
+            let database = named("MYSQL_DATABASE").or(named("MARIADB_DATABASE"));
+            sql.extend(database.map(|name| format!("CREATE DATABASE `{name}`;\nUSE `{name}`;\n")));
+        }
+        sql.extend(self.scripts.values().flat_map(|script| [script, "\n;\n"]));
+        (!self.scripts.is_empty()).then_some(sql)
+    }
+
     fn port_names(&self) -> BTreeSet<&String> {
         let bound = self.config.host_config["PortBindings"].as_object().into_iter().flatten();
         let exposed = self.config.exposed_ports.iter().flat_map(BTreeMap::keys);
@@ -244,18 +270,11 @@ impl State {
             return Response::error(400, "the body is not the configuration of a container");
         };
         let server = ServerImage::of(&config.image);
-        match server {
-            None if !is_unneeded(&config.image) => {
-                let image = config.image;
-                return self.refuse(format!(
-                    "`sim init` has no server for the image {image}; choose tests without it"
-                ));
-            }
-            Some(server) if !self.servers.ports.contains_key(server.key()) => {
-                self.missing_stores.insert(server.key());
-                return Response::error(500, "`sim init` has not started this store");
-            }
-            Some(_) | None => {}
+        if server.is_none() && !is_unneeded(&config.image) {
+            let image = config.image;
+            return self.refuse(format!(
+                "`sim init` has no server for the image {image}; choose tests without it"
+            ));
         }
         let mut container = Container { config, server, scripts: BTreeMap::new(), started: None };
         container.add_mounts();
@@ -269,16 +288,18 @@ impl State {
         let is_in_use = others.any(|other| other.started.is_some());
         let container = &mut self.containers[index];
         container.started = Some(SystemTime::now());
-        let scripts = std::mem::take(&mut container.scripts);
-        let session = server.and_then(|server| self.servers.sessions.get_mut(server.key()));
-        let Some(session) = session.filter(|_| !is_in_use) else { return Response::Empty(204) };
-        let is_postgres = server == Some(ServerImage::Store("postgres"));
-        let reset =
-            is_postgres.then(|| ("the reset of the database".into(), EMPTY_POSTGRES.into()));
-        for (path, sql) in reset.into_iter().chain(scripts) {
-            if let Err(error) = session.execute(&sql) {
-                return self.refuse(format!("{} has failed: {error}", path.display()));
-            }
+        let Some(ServerImage::Store(store)) = server else { return Response::Empty(204) };
+        let is_loaded = self.servers.loaded_stores.contains(store);
+        let sql = container.initial_data(store).filter(|_| !is_loaded);
+        if sql.is_some() || !self.servers.ports.contains_key(store) {
+            self.requested_stores.insert(store, sql);
+            return Response::error(500, "`sim init` has to prepare this store first");
+        } else if store == "postgres"
+            && !(is_in_use || is_loaded)
+            && let Some(session) = &mut self.servers.postgres
+            && let Err(error) = session.execute(EMPTY_POSTGRES)
+        {
+            return self.refuse(format!("PostgreSQL cannot be emptied for a container: {error}"));
         }
         Response::Empty(204)
     }
@@ -327,6 +348,7 @@ impl State {
         };
         let found = match (request.method.as_str(), &Vec::from_iter(segments)[..]) {
             (_, ["_ping"]) => return Response::Empty(200),
+            ("POST", [_, "prune"]) => json!({}),
             ("POST", ["containers", "create"]) => return self.create(&request.body),
             ("GET", ["containers" | "images", "json"]) => json!([]),
             (_, ["containers", id]) => return self.respond_for_container(id, "", request),

@@ -8,7 +8,7 @@ mod docker;
 mod images;
 mod tap;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, Weak};
 
 use seedlog_isolation::{Network, Route};
@@ -29,6 +29,8 @@ pub struct IntegrationTests {
     /// Whether they start their own servers, and run the application's code themselves.
     /// Otherwise the application is started before them.
     pub has_own_servers: bool,
+    /// The stores that start with the SQL of [`IntegrationRun::requested_stores`].
+    pub loaded_stores: BTreeSet<&'static str>,
 }
 
 /// A record that the tests or the application have written.
@@ -74,8 +76,9 @@ pub struct IntegrationRun {
     pub rows: Vec<SeenRows>,
     /// The calls to the servers that the tests or the application have started.
     pub exchanges: Vec<Exchange>,
-    /// The options of the stores for which they have asked, and that the test did not have.
-    pub missing_stores: BTreeSet<&'static str>,
+    /// The stores for which they have asked in vain, each with the SQL that it should start with.
+    /// The run has then ended early.
+    pub requested_stores: BTreeMap<&'static str, Option<String>>,
     /// What they could not get, in whole sentences without a period.
     pub problems: Vec<String>,
 }

@@ -40,15 +40,17 @@ impl Seen {
 }
 
 impl Driver<'_> {
-    fn servers(&mut self, router: &TrialRouter) -> Servers {
-        let mut servers = Servers::default();
+    fn servers(&mut self, router: &TrialRouter, tests: &IntegrationTests) -> Servers {
+        let mut servers =
+            Servers { loaded_stores: tests.loaded_stores.clone(), ..Servers::default() };
         servers.ports.extend(router.brokers.first().map(|broker| ("kafka", broker.port())));
         servers.ports.insert("registry", self.registry.address().port());
         for (index, product) in self.context.test.products().enumerate() {
             let port = router.proxies.get(product.name).map(|proxy| proxy.address.port());
             servers.ports.extend(port.map(|port| (product.option, port)));
-            let session = self.stores.sessions.remove(&index);
-            servers.sessions.extend(session.map(|session| (product.option, session)));
+            if product.option == "postgres" {
+                servers.postgres = self.stores.sessions.remove(&index);
+            }
         }
         servers
     }
@@ -121,7 +123,7 @@ impl Driver<'_> {
             if let Some(status) = tests.finish() {
                 self.serve_for(REPLICATION_TIME, seen)?;
                 return Ok((!status.success()).then(|| describe(status)));
-            } else if !lock(&observer.engine.state).missing_stores.is_empty() {
+            } else if !lock(&observer.engine.state).requested_stores.is_empty() {
                 return Ok(Some("needed another store".into()));
             }
             let count = seen.records.len();
@@ -138,7 +140,7 @@ impl Driver<'_> {
     ) -> Result<IntegrationRun, Fatal> {
         let Context { test, workspace, .. } = *self.context;
         let router = self.commands.router.clone().expect("--tests needs isolation");
-        let observer = Arc::new(Observer::new(self.servers(&router)));
+        let observer = Arc::new(Observer::new(self.servers(&router, tests)));
         let router =
             TrialRouter { client: Client::Setup, observer: Some(observer.clone()), ..router };
         let network = router.into_network()?;
@@ -167,7 +169,7 @@ impl Driver<'_> {
         observer.tap.records().into_iter().for_each(|record| seen.add(record));
         let mut run = seen.run;
         let mut engine = lock(&observer.engine.state);
-        run.missing_stores = std::mem::take(&mut engine.missing_stores);
+        run.requested_stores = std::mem::take(&mut engine.requested_stores);
         run.problems.append(&mut engine.problems);
         drop(engine);
         if run.failure.is_some() {
