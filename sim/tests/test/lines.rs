@@ -145,3 +145,17 @@ fn every_runtime_records_its_lines() {
         }
     }
 }
+
+#[test]
+fn a_type_with_its_own_topic_is_tested_too() {
+    let Some(directory) = &project("own-topic", "drops") else { return };
+    let source = KINDS.replace(r#"produce("postings","#, r#"produce(side + "s","#);
+    fs::write(directory.join("service.py"), source).expect("it is writable");
+    let file = fs::read_to_string(directory.join("test.toml")).expect("it was written");
+    let lines = file.lines().filter(|line| !line.starts_with("output"));
+    fs::write(directory.join("test.toml"), Vec::from_iter(lines).join("\n"))
+        .expect("it is writable");
+    let found = report(directory, &[&["test.toml"][..], &FEW_FAULTS].concat());
+    assert!(found["verdict"] == "violated", "{found}");
+    assert_eq!(found["place"]["line"], line_of("except KafkaException"));
+}

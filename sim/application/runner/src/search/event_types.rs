@@ -10,12 +10,13 @@ use seedlog_judge::lines::Lines;
 use seedlog_lines::{EventType, HandlingCode, Program};
 
 use super::adapt::Attempt;
+use super::discover::Discovered;
 use super::{Console, Search, SearchError, lock, scheduler};
 use crate::baseline::outputs_of;
 use crate::blind_spots::blind_spots;
-use crate::discovery::FirstRun;
+use crate::discovery::{DiscoveredRole, FirstRun};
 use crate::history::Destination;
-use crate::inputs::{Inputs, Variant, default_value_with};
+use crate::inputs::{Variant, default_value_with};
 use crate::results::{Reached, Untested};
 use crate::secrets::{HIDDEN, is_secret_constant};
 use crate::spec::Test;
@@ -89,36 +90,92 @@ fn has_generated_inputs(Context { test, inputs, .. }: &Context<'_>) -> bool {
     !is_listed && !has_rules && !inputs.is_fixed && !test.has_steps()
 }
 
-/// Returns the variants whose inputs have had an output, and have written only to known topics.
-fn delivered<'a>(test: &Test, inputs: &'a Inputs, trial: &Finished) -> Vec<&'a Variant> {
+/// The types of events that have had outputs.
+#[derive(Default)]
+pub struct Found {
+    pub variants: Vec<Variant>,
+    /// The topics that only they have written.
+    topics: BTreeSet<String>,
+}
+
+impl Found {
+    /// Makes those topics outputs of a test whose outputs were discovered.
+    pub fn add_outputs(&self, discovered: &mut Discovered) -> Result<(), SearchError> {
+        let Discovered { test, choice, .. } = discovered;
+        if self.topics.is_empty() {
+            return Ok(());
+        }
+        choice.outputs.extend(self.topics.iter().cloned());
+        choice.roles.extend(self.topics.iter().map(|it| (it.clone(), DiscoveredRole::Output)));
+        *test = test.with_topics(choice.inputs.clone(), choice.outputs.clone())?;
+        test.spec.event_type.extend(self.variants.iter().map(ToString::to_string));
+        Ok(())
+    }
+}
+
+/// Whether a type may write to a topic that is not yet an output. If the user has named the
+/// outputs, another topic may hold dead letters.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NewTopics {
+    Allowed,
+    Refused,
+}
+
+/// Returns the variants whose inputs have had an output, each with the topics that it adds.
+fn delivered<'a>(
+    Context { test, inputs, .. }: &Context<'a>,
+    trial: &Finished,
+    new_topics: NewTopics,
+) -> Vec<(&'a Variant, Vec<String>)> {
     let traces = trial.history.inputs();
     let topics_of = |input: usize| {
-        outputs_of(&traces[input]).into_keys().filter(|it| matches!(it, Destination::Topic(_)))
+        outputs_of(&traces[input]).into_keys().filter_map(|it| {
+            if let Destination::Topic(topic) = it { Some(topic.to_string()) } else { None }
+        })
     };
-    let mut known = BTreeSet::from_iter(test.outputs.iter().cloned().map(Destination::Topic));
+    let mut known = BTreeSet::from_iter(test.outputs.iter().map(ToString::to_string));
     let usual = (0..traces.len()).filter(|input| inputs.variant_of(*input).is_none());
     known.extend(usual.flat_map(topics_of));
+    let run = FirstRun::with_outputs(trial, &test.outputs);
     let mut variants = Vec::new();
-    for flow in FirstRun::with_outputs(trial, &test.outputs).flows {
+    for flow in &run.flows {
+        let may_be_output = |topic: &String| {
+            let is_result = flow.results.contains(topic) && !run.reads(topic);
+            new_topics == NewTopics::Allowed && is_result && !test.spec.ignore_topic.contains(topic)
+        };
         let own = (0..traces.len()).filter(|input| *traces[*input].partition.topic == *flow.origin);
         for (position, input) in own.enumerate() {
-            if flow.delivered.contains(&position) && topics_of(input).all(|it| known.contains(&it))
-            {
-                variants.extend(inputs.variant_of(input));
+            let new = Vec::from_iter(topics_of(input).filter(|topic| !known.contains(topic)));
+            if flow.delivered.contains(&position) && new.iter().all(may_be_output) {
+                variants.extend(inputs.variant_of(input).map(|variant| (variant, new)));
             }
         }
     }
     variants
 }
 
+/// Tries the types of events after the discovery of topics, so that their topics can be outputs.
+pub fn find_after_discovery(
+    context: &Context<'_>,
+    console: &Console<'_>,
+    Discovered { test, trial, inputs, .. }: &Discovered,
+) -> Result<Found, SearchError> {
+    let has_own_outputs = !context.test.spec.output.is_empty();
+    let new_topics = if has_own_outputs { NewTopics::Refused } else { NewTopics::Allowed };
+    let probes = context.probes.filter(|_| test.records_lines());
+    let context = &Context { test, inputs, probes, clock: trial.history.clock, ..*context };
+    find(context, console, trial, new_topics)
+}
+
 /// Returns the variants to add to the inputs, with which `normal` was a run without faults.
-pub fn find(
+fn find(
     context: &Context<'_>,
     console: &Console<'_>,
     normal: &Finished,
-) -> Result<Vec<Variant>, SearchError> {
+    new_topics: NewTopics,
+) -> Result<Found, SearchError> {
     let Context { test, inputs, .. } = *context;
-    let mut kept = Vec::new();
+    let mut kept = Found::default();
     if !has_generated_inputs(context) {
         return Ok(kept);
     }
@@ -143,11 +200,16 @@ pub fn find(
             Err(SearchError::Trial(fatal)) if !fatal.is_harmful() => break,
             result => result?,
         };
-        let delivered = delivered(test, inputs, &trial);
+        let delivered = delivered(&context, &trial, new_topics);
         let lines = trial.lines();
         let (reached, rest): (Vec<_>, _) = open.into_iter().partition(|(_, it)| it.has_run(&lines));
-        let may_be_blocked = reached.iter().any(|(variant, _)| !delivered.contains(&variant));
-        kept.extend(reached.into_iter().map(|(it, _)| it).filter(|it| delivered.contains(&it)));
+        let mut may_be_blocked = false;
+        for (variant, _) in reached {
+            let topics = delivered.iter().find(|it| *it.0 == variant).map(|(_, topics)| topics);
+            may_be_blocked |= topics.is_none();
+            kept.topics.extend(topics.into_iter().flatten().cloned());
+            kept.variants.extend(topics.map(|_| variant));
+        }
         open = if may_be_blocked { rest } else { Vec::new() };
     }
     Ok(kept)
@@ -181,7 +243,7 @@ impl Search<'_> {
         }
         let context = &Context { inputs: &first.inputs, ..*self.context };
         let test = context.test;
-        let added = find(context, self.console, &normal.trial)?;
+        let added = find(context, self.console, &normal.trial, NewTopics::Refused)?.variants;
         if added.is_empty() || !self.may_adapt() {
             return Ok(first);
         }

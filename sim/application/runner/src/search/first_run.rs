@@ -93,11 +93,13 @@ fn obstacle(found: &Discovered) -> Option<Obstacle> {
 fn try_event_types(
     context: &Context<'_>,
     console: &Console<'_>,
-    Discovered { test, trial, inputs, .. }: &Discovered,
+    found: &mut Discovered,
 ) -> Result<(Vec<String>, Vec<String>), SearchError> {
-    let clock = trial.history.clock;
-    let context = &Context { test, inputs, clock, ..*context };
-    let added = event_types::find(context, console, trial)?;
+    let types = event_types::find_after_discovery(context, console, found)?;
+    types.add_outputs(found)?;
+    let added = types.variants;
+    let Discovered { test, trial, inputs, .. } = &*found;
+    let context = &Context { test, inputs, ..*context };
     let lines = trial.lines();
     let mut untested = Source::new(test, trial, &lines).untested(context, &lines);
     untested.retain(|it| added.iter().all(|variant| variant.field.value != it.value));
@@ -114,9 +116,9 @@ fn try_event_types(
 pub fn first_run(test: &Test, console: &Console<'_>) -> Result<Discovery, FirstRunError> {
     let (mut event_types, mut untested_types) = Default::default();
     let found = run(test, &Console { line: &|_| {}, ..*console }, |context, console| {
-        let found = discover(context, console)?;
+        let mut found = discover(context, console)?;
         if found.choice.is_usable && found.run.has_outputs() {
-            (event_types, untested_types) = try_event_types(context, console, &found)?;
+            (event_types, untested_types) = try_event_types(context, console, &mut found)?;
         }
         Ok(found)
     })?;

@@ -361,7 +361,13 @@ fn discover_and_test(
     console: &Console<'_>,
     started: Instant,
 ) -> Result<Outcome, SearchError> {
-    let found = discover::discover(context, console)?;
+    let mut found = discover::discover(context, console)?;
+    let may_add_types = mode.replayed.is_none() && !mode.skipped.event_types;
+    let has_discovered_outputs =
+        context.test.spec.output.is_empty() && found.choice.is_usable && found.run.has_outputs();
+    if may_add_types && has_discovered_outputs {
+        event_types::find_after_discovery(context, console, &found)?.add_outputs(&mut found)?;
+    }
     let test = &found.test;
     mode.secrets.replace(test.secrets.clone());
     let is_interrupted = (console.is_interrupted)();
