@@ -148,6 +148,9 @@ fn record_tests(
     let tests = IntegrationTests { command, has_own_servers, ..IntegrationTests::default() };
     let run = integration::run(planner, context, tests, console)?;
     run.log.iter().for_each(|line| (console.detail)(line));
+    if run.is_not_runnable && run.records.is_empty() {
+        return Err(Error::Tests(run.log.last().map(|line| inert(line)).unwrap_or_default()));
+    }
     // What the tests take from files under version control is no secret from the test file.
     let mut private = SecretDetector::default();
     context.repository.ignored.iter().for_each(|file| private.add_file(&file.text));

@@ -15,6 +15,8 @@ pub enum Error {
     Write { path: PathBuf, error: std::io::Error },
     #[error("--compose: {0}")]
     Compose(#[from] crate::compose::ComposeError),
+    #[error("--tests: the command cannot be run: {0}")]
+    Tests(String),
     #[error(transparent)]
     Run(#[from] FirstRunError),
     #[error("{path}:{line}: complete this line as the comment above it says, and remove {MARK}")]

@@ -136,9 +136,20 @@ impl Feed {
     /// Returns the best input, unless it is a guess that has had no output.
     pub fn kept(&self) -> Option<&Proposal> {
         self.likeliest().filter(|proposal| {
-            self.outputs() > Outputs::None
-                || [OPTION, TYPED, ORIGIN].contains(&&*proposal.candidate.origin)
+            let origin = proposal.candidate.origin.as_str();
+            // Unless the application reads this topic, a recorded record may be one of its outputs.
+            let is_recorded_input = origin == ORIGIN && self.best.is_some();
+            self.outputs() > Outputs::None || [OPTION, TYPED].contains(&origin) || is_recorded_input
         })
+    }
+
+    /// Returns the types that the user's tests have sent, and that the test file lacks.
+    pub fn omitted_types(&self) -> Vec<&str> {
+        let mut types = distinct(self.candidates.iter().filter_map(|it| it.event_type.as_deref()));
+        types.retain(|name| {
+            self.current.iter().all(|kept| kept.candidate.event_type.as_deref() != Some(name))
+        });
+        types
     }
 
     pub fn likeliest(&self) -> Option<&Proposal> {

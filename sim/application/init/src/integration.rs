@@ -5,7 +5,6 @@ use seedlog_text::contains_any;
 
 use crate::error::Error;
 use crate::files::Scratch;
-use crate::log::last_lines;
 use crate::planner::Planner;
 use crate::recorded::Recorded;
 use crate::repository::{BUILD_FILES, CODE, Repository};
@@ -65,12 +64,9 @@ pub fn describe(run: &IntegrationRun, recorded: &Recorded) -> Vec<String> {
     let gain = if parts.is_empty() { "nothing was recorded".into() } else { parts.join(", ") };
     let mut lines = vec![format!("tests: {}; {gain}", run.failure.as_deref().unwrap_or("passed"))];
     lines.extend(run.problems.iter().map(|problem| format!("tests: {problem}")));
+    // A failed assertion may quote a part of a secret, which cannot be recognized.
     if run.failure.is_some() {
-        let last = last_lines(run.log.iter().map(String::as_str));
-        lines.extend(last.iter().map(|line| format!("| {line}")));
-        lines.push(
-            "tests: what they have written is used anyway; -v prints all their output".into(),
-        );
+        lines.push("tests: they need not pass; -v prints their output".into());
     }
     if run.records.is_empty() && run.failure.is_none() {
         lines.push(

@@ -42,6 +42,7 @@ pub struct Exchange {
     pub method: String,
     /// The path and the query.
     pub target: String,
+    pub headers: Vec<Header>,
     pub body: Vec<u8>,
     pub response: StubResponse,
 }
@@ -54,7 +55,7 @@ pub fn exchanges(sent: Vec<u8>, received: Vec<u8>) -> io::Result<Vec<Exchange>> 
         let Incoming { method, target, headers, body, .. } = read_request(&mut client)?;
         let mut response = read_response(&mut server, &method)?;
         response.body = decompress(&response.headers, &response.body)?;
-        Ok(Exchange { method, target, body: decompress(&headers, &body)?, response })
+        Ok(Exchange { method, target, body: decompress(&headers, &body)?, headers, response })
     };
     Ok(std::iter::from_fn(|| next().ok()).collect())
 }

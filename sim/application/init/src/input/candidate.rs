@@ -27,6 +27,8 @@ pub struct Candidate {
     pub templates: Vec<String>,
     /// What tells it from the other types in its topic, as `--event-type` takes it.
     pub event_type: Option<String>,
+    /// Whether a secret in its value was replaced.
+    pub had_secret: bool,
     /// The strength of the evidence for it.
     pub score: usize,
 }
@@ -42,6 +44,7 @@ impl Candidate {
             shape,
             templates: Vec::new(),
             event_type: None,
+            had_secret: false,
             score,
         }
     }

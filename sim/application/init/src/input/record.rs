@@ -6,7 +6,9 @@ use seedlog_schemas::IdKind;
 
 use super::shape::{is_selector, is_time};
 use crate::secrets::{LOGIN, public_value};
-use crate::text::{distinct, regex};
+use crate::text::{distinct, ends_with_word, regex};
+
+const MAX_QUOTATIONS: usize = 6;
 
 /// A string or a number in JSON text.
 pub struct Scalar<'a> {
@@ -107,16 +109,41 @@ pub fn without_secrets(record: &str) -> String {
     })
 }
 
-/// Replaces them, and also the values that `hide` knows.
-pub fn hidden(record: &str, hide: &dyn Fn(&str) -> String) -> String {
-    let record = without_secrets(record);
-    if parse(&record).is_err() {
-        return hide(&record);
+/// Returns whether a text has a value that `hide` knows. Each format that has quoted the value,
+/// such as JSON in a row of a dump, has added its escapes.
+pub fn has_secret(text: &str, hide: &dyn Fn(&str) -> String) -> bool {
+    let unescape = |text: &String| {
+        let as_json = serde_json::from_str(&format!("\"{text}\"")).ok();
+        let plain = || regex!(r"\\(.)").replace_all(text, "$1").into_owned();
+        text.contains('\\').then(|| as_json.unwrap_or_else(plain))
+    };
+    let forms = std::iter::successors(Some(text.to_owned()), unescape);
+    forms.take(MAX_QUOTATIONS).any(|form| hide(&form) != form)
+}
+
+/// Returns the text for a field or a header that the user's tests have sent. The name of a user
+/// stays, because it may refer to a row.
+pub fn recorded_value(name: &str, value: &str, hide: &dyn Fn(&str) -> String) -> String {
+    if has_secret(value, hide) {
+        return LOGIN.into();
     }
-    replace(&record, |scalar| {
-        let is_secret = hide(scalar.text) != scalar.text;
-        is_secret.then(|| if scalar.is_string { LOGIN.into() } else { "1".into() })
-    })
+    public_value(if ends_with_word(name, "user username login") { "" } else { name }, value)
+}
+
+/// Replaces the secrets in what the user's tests have sent, also in the names of its fields.
+pub fn hidden(record: &str, hide: &dyn Fn(&str) -> String) -> String {
+    if parse(record).is_err() {
+        return recorded_value("", record, hide);
+    }
+    let record = replace(record, |scalar| {
+        let public = recorded_value(scalar.name, scalar.text, hide);
+        (public != scalar.text).then(|| if scalar.is_string { public } else { "1".into() })
+    });
+    let strings = regex!(r#""((?:[^"\\]|\\.)*)""#);
+    let public = |found: &regex_lite::Captures<'_>| {
+        format!("\"{}\"", if has_secret(&found[1], hide) { LOGIN } else { &found[1] })
+    };
+    strings.replace_all(&record, public).into()
 }
 
 /// Returns the record with a token in its IDs, in a further field, or in one field alone. A record

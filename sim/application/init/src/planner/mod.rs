@@ -78,8 +78,9 @@ impl<'a> Planner<'a> {
         planner.unnamed = planner.topic_feed("");
         planner.feeds = options.input.iter().map(|topic| planner.topic_feed(topic)).collect();
         if options.input.is_empty() {
-            let routes = planner.catalog.for_routes(options.input_http.as_deref()).into_iter();
-            let routes = routes.map(|guesses| context.recorded.add_to_route(guesses));
+            let given = options.input_http.as_deref();
+            let guesses = planner.catalog.for_routes(given);
+            let routes = context.recorded.add_to_routes(guesses, given.is_none()).into_iter();
             planner.routes = routes.map(|all| planner.feed(&all[0].subject.clone(), all)).collect();
         }
         if options.input_http.is_some() {

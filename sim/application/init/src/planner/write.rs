@@ -17,6 +17,8 @@ const ROW_STEP: &str = "If the input refers to a row, add that to the file of th
 const INPUT_STEP: &str = "Write a real record, with {token} in a field that reaches the output, \
     and add the `key`, `header` or `schema` that it needs.";
 
+const CHANGED: &str = "Changed: a field that looks like a password or a key is now \"test\".";
+
 /// Returns where a new file with some name goes.
 type PathFor<'a> = &'a dyn Fn(&str) -> String;
 
@@ -31,7 +33,9 @@ fn write_value<'a>(table: &'a mut Table, proposal: &Proposal, options: &Options)
     write_encoding(table, &proposal.candidate.encoding);
     let given = options.value.as_ref().filter(|_| proposal.candidate.origin == OPTION);
     let line = table.set("value", given.unwrap_or(&proposal.value).as_str());
-    line.comment(format!("From {}.", proposal.candidate.origin))
+    line.comment(format!("From {}.", proposal.candidate.origin));
+    line.comments.extend(proposal.candidate.had_secret.then(|| CHANGED.into()));
+    line
 }
 
 /// Writes the records of a feed with several types, in the format of `kcat -C -J`.
@@ -47,7 +51,10 @@ fn write_records(draft: &mut Draft, feed: &Feed, is_alone: bool, path_for: PathF
     let table = table_of(draft, feed, is_alone);
     let encoding = &feed.current[0].candidate.encoding;
     write_encoding(table, &Encoding { key: None, headers: Vec::new(), ..encoding.clone() });
-    table.set("input-records", path).comment(format!("One record of each type in {ORIGIN}."));
+    let line = table.set("input-records", path);
+    line.comment(format!("Records of different types from {ORIGIN}."));
+    let had_secret = feed.current.iter().any(|proposal| proposal.candidate.had_secret);
+    line.comments.extend(had_secret.then(|| CHANGED.into()));
 }
 
 /// Writes the value of a feed that does not work, and marks it. A guess is left out.
@@ -289,13 +296,17 @@ impl Planner<'_> {
             event_types.extend(types.map(|event_type| format!("{topic}{event_type}")));
         }
         if !event_types.is_empty() {
-            let line = draft.test.set_list("event-type", &distinct(event_types));
+            let line = draft.test.set_list("event-type", &distinct(event_types.clone()));
             line.comment("Each of these types has had an output, and gets its own faults.");
         }
-        if !untested_types.is_empty() {
+        let omitted = self.feeds.iter().filter(|feed| feed.works()).flat_map(Feed::omitted_types);
+        let mut untested = distinct(untested_types.iter().map(String::as_str).chain(omitted));
+        untested.retain(|name| !event_types.iter().any(|tested| tested.ends_with(name)));
+        if !untested.is_empty() {
             draft.notes.push(format!(
-                "These types of events are not tested, because no input of theirs had an output: {}.",
-                untested_types.join(", ")
+                "These types of events are not tested: {}. Each needs a valid record, and one with \
+                 another schema needs its own test file.",
+                untested.join(", ")
             ));
         }
     }

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 
 use crate::input::{binary_schemas, is_selector, record};
 use crate::repository::{CODE, Repository};
-use crate::text::{has_word, regex};
+use crate::secrets::public_value;
+use crate::text::{has_word, regex, shared_words};
 
 /// Confluent's framing has a zero and the ID of the schema.
 const FRAME_LENGTH: usize = 5;
@@ -29,6 +30,7 @@ pub struct Sample {
     pub headers: Vec<(String, Vec<u8>)>,
     pub schema: Option<String>,
     pub framing: Option<&'static str>,
+    pub had_secret: bool,
     /// Its key and its value, in which the IDs of other records are searched.
     pub text: String,
 }
@@ -143,27 +145,31 @@ impl<'a> Decoder<'a> {
         Some(Decoded { value, schema, framing })
     }
 
-    /// Protobuf skips unknown fields, so a schema fits only if it writes the same bytes again.
-    fn with_file(&self, bytes: &[u8]) -> Option<Decoded> {
+    /// Of the schemas that describe all bytes, it takes the one whose name `context` suggests.
+    fn with_file(&self, bytes: &[u8], context: &str) -> Option<Decoded> {
         let registered = self.registry.decode(bytes);
-        self.files.iter().find_map(|(name, schema)| {
+        let fitting = self.files.iter().rev().filter_map(|(name, schema)| {
             let (value, framing) = match schema.decode_framed(bytes) {
                 Some(value) => (value, "registry"),
                 None => (schema.decode(bytes)?, "plain"),
             };
-            let encoded = schema.encode(&value).ok()?;
-            let is_whole = match framing {
-                "plain" => encoded == bytes,
-                _ => bytes.ends_with(&encoded) && !encoded.is_empty(),
-            };
             let has_same_names = registered.as_ref().is_none_or(|known| *known == value);
-            (is_whole && has_same_names).then(|| Decoded { value, schema: name.clone(), framing })
-        })
+            // Protobuf names an unknown field by its number and its type.
+            let has_unknown_field = regex!(r#""\d+:\w+":"#).is_match(&value.to_string());
+            let is_whole =
+                !has_unknown_field && schema.encode(&value).is_ok_and(|it| !it.is_empty());
+            let decoded = Decoded { value, schema: name.clone(), framing };
+            (is_whole && has_same_names).then(|| (shared_words(&schema.name(), context), decoded))
+        });
+        fitting.max_by_key(|(score, _)| *score).map(|(_, decoded)| decoded)
     }
 
     /// A file of the repository comes first, because it stays up to date.
-    fn decode(&mut self, bytes: &[u8]) -> Option<Decoded> {
-        if let Some(decoded) = self.with_file(bytes) {
+    fn decode(&mut self, record: &SeenRecord) -> Option<Decoded> {
+        let bytes = &record.value;
+        let headers = record.headers.iter().filter_map(|(_, value)| as_text(value));
+        let context = Vec::from_iter(headers.chain([record.topic.as_str()])).join(" ");
+        if let Some(decoded) = self.with_file(bytes, &context) {
             return Some(decoded);
         } else if let Some(([0, id @ ..], rest)) = bytes.split_first_chunk::<FRAME_LENGTH>()
             && let Some(decoded) = self.with_registered(u32::from_be_bytes(*id), rest, "registry")
@@ -174,34 +180,43 @@ impl<'a> Decoder<'a> {
         ids.find_map(|id| self.with_registered(id, bytes, "plain"))
     }
 
-    /// Returns `None` if bytes without a schema have a secret, which cannot be replaced.
+    /// Returns `None` if its value has a secret that cannot be replaced.
     pub fn sample(&mut self, record: &SeenRecord) -> Option<Sample> {
         let mut content = Content::of_bytes(&record.value);
         // The lengths in Avro and Protobuf may happen to be printable.
         let is_json = matches!(content, Content::Json(_));
-        let decoded = if is_json { None } else { self.decode(&record.value) };
+        let decoded = if is_json { None } else { self.decode(record) };
         if let Some(Decoded { value, .. }) = &decoded {
             content = Content::Json(value.to_string());
         }
         let public = |name: &str, bytes: &[u8]| {
             let lossy = String::from_utf8_lossy(bytes);
-            let public = record::hidden(&crate::secrets::public_value(name, &lossy), self.hide);
+            let public = record::recorded_value(name, &lossy, self.hide);
             if public == lossy {
                 Some(bytes.to_vec())
             } else {
                 as_text(bytes).map(|_| public.into())
             }
         };
+        let original = content.clone();
         let value = match &mut content {
-            Content::Json(text) | Content::Text(text) => {
+            Content::Json(text) => {
                 *text = record::hidden(text, self.hide);
                 text.clone()
             }
-            Content::Binary(bytes) => String::from_utf8_lossy(&public("", bytes)?).into(),
+            Content::Text(text) => {
+                *text = public_value("", &(self.hide)(text));
+                Some(text.clone()).filter(|text| !record::has_secret(text, self.hide))?
+            }
+            Content::Binary(_) => {
+                let same = public("", &record.value).filter(|public| *public == record.value)?;
+                String::from_utf8_lossy(&same).into()
+            }
         };
         let key = record.key.as_ref().and_then(|key| public("", key));
-        let headers = record.headers.iter();
+        let headers = record.headers.iter().filter(|it| !record::has_secret(&it.0, self.hide));
         Some(Sample {
+            had_secret: content != original,
             topic: record.topic.clone(),
             text: format!("{} {value}", String::from_utf8_lossy(key.as_deref().unwrap_or(b""))),
             key,

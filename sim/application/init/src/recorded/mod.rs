@@ -12,12 +12,14 @@ use std::collections::BTreeMap;
 
 use seedlog_judge::rules::Rule;
 use seedlog_runner::{IntegrationRun, StubCall};
+use seedlog_text::is_listed;
 
 use self::decoding::{Content, Decoder, Sample};
 use self::ids::{Tokenized, has_whole_word};
 use crate::hints::migrations::Script;
 use crate::input::{Candidate, Encoding, record};
 use crate::repository::Repository;
+use crate::secrets::LOGIN;
 use crate::text::{distinct, shared_words};
 
 pub const ORIGIN: &str = "your tests";
@@ -29,10 +31,16 @@ const MIN_UNIQUE_LENGTH: usize = 6;
 /// It exceeds the score of any guess.
 const SCORE: usize = 1_000;
 
+const CLIENT_HEADERS: &str = "accept accept-encoding accept-language connection content-encoding \
+    content-length cookie expect host http2-settings sec-fetch-mode te transfer-encoding upgrade \
+    user-agent";
+
 /// A successful HTTP request.
 struct Call {
     method: String,
     path: String,
+    /// Those that the HTTP client has not added by itself.
+    headers: Vec<(String, String)>,
     body: String,
     status: u16,
     response: String,
@@ -46,6 +54,8 @@ pub struct MockResponse {
 #[derive(Default)]
 pub struct Recorded {
     samples: Vec<Sample>,
+    /// The number of records with a secret that could not be replaced.
+    left_out: usize,
     calls: Vec<Call>,
     /// The data of each store when the first input was written.
     initial_rows: BTreeMap<&'static str, String>,
@@ -55,6 +65,19 @@ pub struct Recorded {
     pub schemas: BTreeMap<String, String>,
 }
 
+/// Replaces a value of `COPY` that has a secret with one that its type probably accepts.
+fn public_column<'a>(value: &'a str, hide: &dyn Fn(&str) -> String) -> &'a str {
+    match value.as_bytes() {
+        _ if !record::has_secret(value, hide) => value,
+        [b'\\', b'\\', b'x', ..] => r"\\x",
+        [b'{', ..] => "{}",
+        [b'[', ..] => "[]",
+        [b'"', ..] => "\"\"",
+        digits if digits.iter().all(u8::is_ascii_digit) => "1",
+        _ => LOGIN,
+    }
+}
+
 /// Removes the secrets from the rows in the output of `pg_dump`, and its random key for `psql`.
 fn public_dump(sql: &str, hide: &dyn Fn(&str) -> String) -> String {
     let mut is_data = false;
@@ -62,7 +85,8 @@ fn public_dump(sql: &str, hide: &dyn Fn(&str) -> String) -> String {
     for line in sql.lines() {
         is_data &= line != r"\.";
         if is_data {
-            public += &Vec::from_iter(line.split('\t').map(hide)).join("\t");
+            public += &Vec::from_iter(line.split('\t').map(|value| public_column(value, hide)))
+                .join("\t");
         } else if line.starts_with(r"\restrict") || line.starts_with(r"\unrestrict") {
             continue;
         } else {
@@ -108,13 +132,22 @@ impl Recorded {
             *count += 1;
             *count <= MAX_EXAMINED && !record.topic.starts_with('_')
         });
-        let samples = Vec::from_iter(records.filter_map(|record| decoder.sample(record)));
+        let decoded = Vec::from_iter(records.map(|record| decoder.sample(record)));
+        let left_out = decoded.iter().filter(|sample| sample.is_none()).count();
+        let samples = Vec::from_iter(decoded.into_iter().flatten());
         let successes = run.exchanges.iter().filter(|it| (200..300).contains(&it.response.status));
         let calls = successes.filter_map(|exchange| {
             let public = |bytes| Some(record::hidden(str::from_utf8(bytes).ok()?, hide));
+            let headers = exchange.headers.iter().filter_map(|header| {
+                let name = &header.name;
+                let is_own = !is_listed(CLIENT_HEADERS, &name.to_lowercase());
+                let value = record::recorded_value(name, str::from_utf8(&header.value).ok()?, hide);
+                (is_own && !record::has_secret(name, hide)).then(|| (name.clone(), value))
+            });
             Some(Call {
+                headers: headers.collect(),
                 method: exchange.method.clone(),
-                path: exchange.target.split('?').next()?.into(),
+                path: hide(exchange.target.split('?').next()?),
                 body: public(&exchange.body).unwrap_or_default(),
                 status: exchange.response.status,
                 response: public(&exchange.response.body)?,
@@ -128,6 +161,7 @@ impl Recorded {
         }
         Recorded {
             samples,
+            left_out,
             calls: calls.collect(),
             initial_rows,
             all_rows: run.rows.iter().map(|rows| rows.sql.as_str()).collect(),
@@ -147,6 +181,8 @@ impl Recorded {
         let plural = if routes == 1 { "" } else { "s" };
         parts.extend((routes > 0).then(|| format!("{routes} HTTP response{plural}")));
         parts.extend(self.initial_rows.keys().map(|store| format!("the tables of {store}")));
+        let left_out = self.left_out;
+        parts.extend((left_out > 0).then(|| format!("{left_out} left out because of a secret")));
         parts
     }
 
@@ -162,7 +198,10 @@ impl Recorded {
         let records = later.filter(|other| other.topic != *topic || topic.is_empty());
         let records = records.filter(|other| !Rule::RejectionName.matches(&other.topic));
         let calls = self.calls.iter().flat_map(|call| [&call.path, &call.body]);
-        let mut outputs = records.map(|it| &it.text).chain(calls).chain([&self.all_rows]);
+        // A value that a row had from the start is more likely a reference to that row.
+        let is_initial = self.initial_rows.values().any(|rows| has_whole_word(rows, value));
+        let rows = (!is_initial).then_some(&self.all_rows);
+        let mut outputs = records.map(|it| &it.text).chain(calls).chain(rows);
         outputs.any(|output| has_whole_word(output, value))
     }
 
@@ -204,6 +243,7 @@ impl Recorded {
                 let mut candidate =
                     Candidate::of_templates(ORIGIN, topic, encoding, vec![form.template]);
                 candidate.score = SCORE;
+                candidate.had_secret = sample.had_secret;
                 candidate.event_type = own_type.as_ref().map(|it| format!("{}={}", it.0, it.1));
                 // A record without any output may be a bad one, with which a test checks an error.
                 ranked.push(((self.is_rejected(sample), !form.reaches_output, rank), candidate));
@@ -238,19 +278,35 @@ impl Recorded {
             .concat()
     }
 
-    /// Puts the bodies that the tests have sent to a route before its guesses.
-    pub fn add_to_route(&self, guesses: Vec<Candidate>) -> Vec<Candidate> {
-        let route = &guesses[0].subject;
-        let calls = self.calls.iter().filter(|it| format!("{} {}", it.method, it.path) == *route);
+    fn forms_of_request(&self, call: &Call) -> Vec<Tokenized> {
         let is_in_output =
             |value: &str| self.samples.iter().any(|sample| has_whole_word(&sample.text, value));
-        let forms = calls
-            .take(MAX_PROPOSED)
-            .flat_map(|call| ids::forms(&Content::of_bytes(call.body.as_bytes()), &is_in_output));
-        let templates = distinct(forms.map(|form| form.template));
-        let own = (!templates.is_empty())
-            .then(|| Candidate::of_templates(ORIGIN, route, Encoding::default(), templates));
-        own.into_iter().chain(guesses).collect()
+        ids::forms(&Content::of_bytes(call.body.as_bytes()), &is_in_output)
+    }
+
+    /// Puts the requests of the tests before the guesses for each route. With `may_add`, it begins
+    /// with the other routes whose requests have had an ID of a record.
+    pub fn add_to_routes(
+        &self,
+        mut routes: Vec<Vec<Candidate>>,
+        may_add: bool,
+    ) -> Vec<Vec<Candidate>> {
+        for call in self.calls.iter().take(MAX_EXAMINED).rev().filter(|call| call.method != "GET") {
+            let route = format!("{} {}", call.method, call.path);
+            let forms = self.forms_of_request(call);
+            let own = Vec::from_iter(forms.iter().map(|form| {
+                let headers = call.headers.iter().map(|it| form.header(&it.0, it.1.as_bytes()));
+                let encoding = Encoding { headers: headers.collect(), ..Encoding::default() };
+                Candidate::of_templates(ORIGIN, &route, encoding, vec![form.template.clone()])
+            }));
+            let has_record = forms.iter().any(|form| form.reaches_output);
+            match routes.iter_mut().find(|known| known[0].subject == route) {
+                Some(known) => drop(known.splice(..0, own)),
+                None if may_add && has_record => routes.insert(0, own),
+                None => {}
+            }
+        }
+        routes
     }
 
     /// Returns what a mock has responded to such a call, with the token in place of the IDs.

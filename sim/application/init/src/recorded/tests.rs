@@ -1,6 +1,6 @@
 //! Gives the recording of some tests, and checks what is proposed.
 
-use seedlog_proxy::{Exchange, StubResponse};
+use seedlog_proxy::{Exchange, Header, StubResponse};
 use seedlog_runner::{IntegrationRun, SeenRecord, SeenRows, StubCall};
 
 use super::Recorded;
@@ -21,7 +21,9 @@ fn run_with(records: impl IntoIterator<Item = SeenRecord>) -> IntegrationRun {
 }
 
 fn recorded(run: &IntegrationRun, files: &str) -> Recorded {
-    Recorded::new(run, &repository(files), &|text| text.replace("made-up-4711", "***"))
+    Recorded::new(run, &repository(files), &|text| {
+        text.replace("made-up-4711", "***").replace("a\"b-47", "***")
+    })
 }
 
 fn inputs(recorded: &Recorded) -> Vec<Candidate> {
@@ -113,6 +115,7 @@ fn a_response_has_the_token_of_its_call() {
     let exchange = |target: &str, status, body: &str| Exchange {
         method: "GET".into(),
         target: target.into(),
+        headers: Vec::new(),
         body: Vec::new(),
         response: StubResponse { status, headers: Vec::new(), body: body.into() },
     };
@@ -141,5 +144,38 @@ fn no_secret_of_the_user_is_kept() {
     assert_eq!(values[0], r#"{"id":{token},"note":"test"}"#);
     assert!(values.iter().all(|value| !value.contains("made") && !value.contains("hex")));
     let rows = recorded.rows("postgres").unwrap().text;
-    assert_eq!(rows, "CREATE TABLE a (b text);\nCOPY a FROM stdin;\n***\n\\.\n");
+    assert_eq!(rows, "CREATE TABLE a (b text);\nCOPY a FROM stdin;\ntest\n\\.\n");
+}
+
+#[test]
+fn a_secret_is_found_in_names_and_behind_escapes() {
+    let value = r#"{"id":1,"username":"ada","made-up-4711":"{\"x\":\"a\\\"b-47\"}"}"#;
+    let mut order = record("orders", value);
+    order.headers.push(("x-made-up-4711".into(), "1".into()));
+    let mut run = run_with([order]);
+    let row = [r#"{"x": "a\\"b-47"}"#, r"\\xmade-up-4711", "ada"].join("\t");
+    let sql = format!("\nCREATE TABLE a;\nCOPY a FROM stdin;\n{row}\n");
+    run.rows.push(SeenRows { store: "postgres", topic: None, sql });
+    let recorded = recorded(&run, "");
+    let input = inputs(&recorded).remove(0);
+    assert_eq!(input.templates, [r#"{"id":{token},"username":"ada","test":"test"}"#]);
+    assert!(input.had_secret && input.encoding.headers.is_empty());
+    assert!(recorded.rows("postgres").unwrap().text.ends_with("\n{}\t\\\\x\tada\n"));
+}
+
+#[test]
+fn a_request_that_has_led_to_a_record_is_a_route() {
+    let mut run = run_with([record("invoices", r#"{"id":"o-12"}"#)]);
+    let header = |name: &str| Header { name: name.into(), value: "north".into() };
+    run.exchanges.push(Exchange {
+        method: "POST".into(),
+        target: "/orders".into(),
+        headers: vec![header("Host"), header("x-tenant")],
+        body: r#"{"id":"o-12"}"#.into(),
+        response: StubResponse { status: 202, headers: Vec::new(), body: Vec::new() },
+    });
+    let route = recorded(&run, "").add_to_routes(Vec::new(), true).remove(0).remove(0);
+    assert_eq!(route.subject, "POST /orders");
+    assert_eq!(route.templates, [r#"{"id":"o-{token}"}"#]);
+    assert_eq!(route.encoding.headers, ["x-tenant=north"]);
 }

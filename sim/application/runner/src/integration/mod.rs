@@ -68,6 +68,8 @@ pub struct SeenRows {
 pub struct IntegrationRun {
     /// How the command has ended if it has failed, such as `exited with code 1`.
     pub failure: Option<String>,
+    /// Whether the shell has not found a program of the command, or could not start it.
+    pub is_not_runnable: bool,
     /// Its output, without secrets.
     pub log: Vec<String>,
     /// Each distinct record, about in the order in which they were written.

@@ -121,13 +121,14 @@ impl Driver<'_> {
         let started = RealInstant::now();
         while started.elapsed() < MAX_TIME {
             if let Some(status) = tests.finish() {
+                seen.run.is_not_runnable = matches!(status.code(), Some(126 | 127));
                 self.serve_for(REPLICATION_TIME, seen)?;
                 return Ok((!status.success()).then(|| describe(status)));
             } else if !lock(&observer.engine.state).requested_stores.is_empty() {
                 return Ok(Some("needed another store".into()));
             }
             let count = seen.records.len();
-            progress(&format!("running the tests ({count} records){}", tests.log.error_suffix()));
+            progress(&format!("running the tests, which have written {count} records"));
             self.serve_for(PROGRESS_INTERVAL, seen)?;
         }
         Ok(Some(format!("did not end within {}", describe_duration(MAX_TIME))))
