@@ -17,6 +17,9 @@ use crate::process::{Parameters, ProcessError};
 
 const PYTHON_PACKAGES: &str = "python-packages";
 const JVM_PACKAGES: &str = "jvm-packages";
+/// G1's refinement thread spins on the lock of the heap while another thread holds it. The agent
+/// makes that likelier, and under the scheduler, the owner cannot run meanwhile.
+const NO_REFINEMENT_THREAD: &str = "-XX:G1ConcRefinementThreads=0";
 
 /// Reads a log. One that was mapped into memory continues with zeros.
 fn read_log(path: &Path) -> io::Result<String> {
@@ -50,12 +53,8 @@ impl Parameters {
         if !probes.jvm_packages.is_empty() && !writes_archive {
             write(hooks, JVM_PACKAGES, (probes.jvm_packages.join("\n") + "\n").as_bytes())?;
             let [agent, packages] = [JAVA_AGENT, JVM_PACKAGES].map(|it| java_path(&hooks.join(it)));
-            self.prepend(
-                command,
-                "JAVA_TOOL_OPTIONS",
-                &format!("-javaagent:{agent}={packages}"),
-                ' ',
-            );
+            let options = format!("{NO_REFINEMENT_THREAD} -javaagent:{agent}={packages}");
+            self.prepend(command, "JAVA_TOOL_OPTIONS", &options, ' ');
         }
         Ok(())
     }
