@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use seedlog::time::Instant;
 use seedlog_judge::lines::{FirstRun, Lines};
 use seedlog_source_settings::{Input, Key, Relation, Value, scan};
-use seedlog_text::letters;
+use seedlog_text::{letters, words};
 
 use crate::Place;
 use crate::outline::{Block, Call, Handling};
@@ -16,7 +16,7 @@ use crate::program::{Located, Program};
 struct Methods {
     /// No other library has a method with one of these names.
     distinct: &'static [&'static str],
-    /// Names that start with these count only for an object that is named after one of `receivers`.
+    /// These first words count only for an object that is named after one of `receivers`.
     common: &'static [&'static str],
     receivers: &'static [&'static str],
 }
@@ -66,7 +66,8 @@ impl Methods {
     fn has(&self, call: &Call) -> bool {
         let name = letters(&call.name);
         let has_receiver = self.receivers.iter().any(|word| call.receiver.contains(word));
-        let is_common = self.common.iter().any(|start| name.starts_with(start));
+        // A suffix is another word, so `sendJson` counts and `committed` does not.
+        let is_common = words(&call.name).first().is_some_and(|it| self.common.contains(&&**it));
         self.distinct.contains(&&*name) || (is_common && has_receiver)
     }
 }
@@ -127,7 +128,8 @@ impl Program {
         if unnamed.len() > 1 && unnamed.contains(&&topic) {
             return None;
         }
-        // A send whose topic is in a variable may go to any, unless another topic has no other.
+        // A send whose topic is in a variable may go to any topic. But if no send names some other
+        // topic, that is the one to which it goes.
         let may_be_any = unnamed.is_empty() || unnamed == [&topic];
         sends.retain(|send| {
             names(send, topic) || (may_be_any && !written.iter().any(|other| names(send, other)))

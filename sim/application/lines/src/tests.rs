@@ -351,6 +351,12 @@ fn one_known_send_is_not_taken_for_two_topics() {
 }
 
 #[test]
+fn reading_the_committed_offsets_is_no_commit() {
+    let case = Case::new("app.py", "consumer.committed(partitions) #i\nconsumer.commit() #i");
+    assert_eq!(line(case.program.commit(&case.normal)), Some(2));
+}
+
+#[test]
 fn a_log_may_end_in_the_middle_of_an_entry() {
     let mut lines = Lines::default();
     let text = "lines\t1,2\ta.py\nold-java\t17\nline\t1\t9\ta.py\nline\t1\t5\ta.py\nline\t2\t7\ta";
