@@ -301,7 +301,10 @@ impl Planner<'_> {
         }
         let omitted = self.feeds.iter().filter(|feed| feed.works()).flat_map(Feed::omitted_types);
         let mut untested = distinct(untested_types.iter().map(String::as_str).chain(omitted));
-        untested.retain(|name| !event_types.iter().any(|tested| tested.ends_with(name)));
+        let is_tested = |name: &str| {
+            event_types.iter().any(|it| it == name || it.ends_with(&format!(":{name}")))
+        };
+        untested.retain(|name| !is_tested(name));
         if !untested.is_empty() {
             draft.notes.push(format!(
                 "These types of events are not tested: {}. Each needs a valid record, and one with \

@@ -10,6 +10,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use regex_lite::Captures;
 use seedlog_judge::rules::Rule;
 use seedlog_runner::{IntegrationRun, StubCall};
 use seedlog_text::is_listed;
@@ -20,7 +21,7 @@ use crate::hints::migrations::Script;
 use crate::input::{Candidate, Encoding, record};
 use crate::repository::Repository;
 use crate::secrets::LOGIN;
-use crate::text::{distinct, shared_words};
+use crate::text::{distinct, regex, shared_words};
 
 pub const ORIGIN: &str = "your tests";
 /// The most records of a topic that are examined, and the most of them that are proposed.
@@ -78,7 +79,7 @@ fn public_column<'a>(value: &'a str, hide: &dyn Fn(&str) -> String) -> &'a str {
     }
 }
 
-/// Removes the secrets from the rows in the output of `pg_dump`, and its random key for `psql`.
+/// Removes the secrets from the output of `pg_dump`, and its random key for `psql`.
 fn public_dump(sql: &str, hide: &dyn Fn(&str) -> String) -> String {
     let mut is_data = false;
     let mut public = String::new();
@@ -90,7 +91,12 @@ fn public_dump(sql: &str, hide: &dyn Fn(&str) -> String) -> String {
         } else if line.starts_with(r"\restrict") || line.starts_with(r"\unrestrict") {
             continue;
         } else {
-            public += line;
+            // A column's default or a function may have a secret too.
+            let public_literal = |found: &Captures<'_>| {
+                format!("'{}'", if record::has_secret(&found[1].replace("''", "'"), hide) { LOGIN } else { &found[1] })
+            };
+            let line = regex!("'((?:[^']|'')*)'").replace_all(line, public_literal);
+            public += &line;
         }
         public.push('\n');
         is_data |= line.starts_with("COPY ") && line.ends_with(" FROM stdin;");
@@ -169,7 +175,7 @@ impl Recorded {
         }
     }
 
-    /// Says what the tests have given, such as `3 records in orders and invoices`.
+    /// Says what the tests have given, such as `3 records in orders`.
     pub fn summary(&self) -> Vec<String> {
         let mut parts = Vec::new();
         for topic in distinct(self.samples.iter().map(|sample| &sample.topic)) {

@@ -137,14 +137,14 @@ fn a_response_has_the_token_of_its_call() {
 fn no_secret_of_the_user_is_kept() {
     let binary = record("orders", *b"\x00made-up-4711 order-000012");
     let mut run = run_with([binary, record("orders", r#"{"id":1,"note":"made-up-4711"}"#)]);
-    let sql = "\\restrict abc\nCREATE TABLE a (b text);\nCOPY a FROM stdin;\nmade-up-4711\n\\.\n";
+    let sql = "\\restrict abc\nCREATE TABLE a (b text DEFAULT 'made-up-4711');\nCOPY a FROM stdin;\nmade-up-4711\n\\.\n";
     run.rows.push(SeenRows { store: "postgres", topic: None, sql: sql.into() });
     let recorded = recorded(&run, "");
     let values = Vec::from_iter(inputs(&recorded).into_iter().flat_map(|input| input.templates));
     assert_eq!(values[0], r#"{"id":{token},"note":"test"}"#);
     assert!(values.iter().all(|value| !value.contains("made") && !value.contains("hex")));
     let rows = recorded.rows("postgres").unwrap().text;
-    assert_eq!(rows, "CREATE TABLE a (b text);\nCOPY a FROM stdin;\ntest\n\\.\n");
+    assert_eq!(rows, "CREATE TABLE a (b text DEFAULT 'test');\nCOPY a FROM stdin;\ntest\n\\.\n");
 }
 
 #[test]
