@@ -78,8 +78,8 @@ pub struct IntegrationRun {
     pub rows: Vec<SeenRows>,
     /// The calls to the servers that the tests or the application have started.
     pub exchanges: Vec<Exchange>,
-    /// The stores for which they have asked in vain, each with the SQL that it should start with.
-    /// The run has then ended early.
+    /// The stores that they need and the run did not have, each with the SQL that it should start
+    /// with. The run has then ended early.
     pub requested_stores: BTreeMap<&'static str, Option<String>>,
     /// What they could not get, in whole sentences without a period.
     pub problems: Vec<String>,

@@ -77,6 +77,12 @@ fn is_public(before: &str, literal: &str, after: &str) -> bool {
     is_common || names_field || is_message_or_topic || is_topic || is_sql || literal == "__main__"
 }
 
+/// Returns whether a value is a name, or ends with it after a separator, as in `order.created`.
+fn repeats(name: &str, value: &str) -> bool {
+    let starts = value.match_indices(['.', '/', ':', '_', '-']).map(|(at, _)| at);
+    starts.chain([0]).any(|start| letters(&value[start..]) == letters(name))
+}
+
 /// Returns whether a string that the code compares a field with may be a secret. `name` is that of
 /// its constant.
 ///
@@ -84,7 +90,7 @@ fn is_public(before: &str, literal: &str, after: &str) -> bool {
 /// few known alternatives: the name of the field, or a constant that only repeats it, as
 /// `RESET_PASSWORD = "user.reset-password"` does.
 pub fn is_secret_constant(field: &str, name: Option<&str>, value: &str) -> bool {
-    let repeats_name = name.is_some_and(|name| letters(value).contains(&letters(name)));
+    let repeats_name = name.is_some_and(|name| repeats(name, value));
     let has_secret_name = name.is_some_and(names_secret) && !repeats_name;
     let mut last_words =
         words(field).into_iter().rev().skip_while(|word| is_listed(SUFFIXES, word));
@@ -185,6 +191,7 @@ mod tests {
         for field in ["code", "user.name", "coupon", "id"] {
             assert!(is_secret_constant(field, None, "wintermute"), "{field}");
             assert!(is_secret_constant(field, Some("PARTNER"), "WINTERMUTE"), "{field}");
+            assert!(is_secret_constant(field, Some("E"), "wintermute"), "{field}");
             assert!(!is_secret_constant(field, Some("RESET_PASSWORD"), "user.reset-password"));
         }
         for field in ["type", "order.eventName", "headers.__TypeId__"] {
