@@ -198,13 +198,15 @@ def measure_replay(search: list[str], service: Service) -> Result:
 def measure(sim: str, name: str, phase: str, shard: str, jobs: list[str]) -> Result:
     service = SERVICES.get(name, Service(name, ""))
     command = [sim, "test", "--json", *jobs, str(ROOT / "examples" / service.example / "test.toml")]
+    usage = subprocess.run([sim, "test", "--help"], capture_output=True, text=True, check=True)
+    if "--fail-fast" in usage.stdout:
+        command.insert(2, "--fail-fast")
     if phase == "finding":
         return run(command, None)
     if phase == "replay":
         return measure_replay(command, service)
     if phase == "default":
         return run([*command, "--", service.fixed_command], None)
-    usage = subprocess.run([sim, "test", "--help"], capture_output=True, text=True, check=True)
     has_budget = "`full`" in usage.stdout
     budget = {"essential": "essential", "plan": "full"}[phase] if has_budget else "10h"
     if phase == "essential" and "`chains`" in usage.stdout:

@@ -42,7 +42,7 @@ def missed_essential(outcome: Json) -> list[str]:
 
 
 def status(outcome: Json, kind: str) -> str:
-    """Returns what a search with --keep-going shows about one of its claims."""
+    """Returns what a search shows about one of its claims."""
     if any(it["kind"] == kind for it in findings(outcome)):
         return "found"
     # A violation of another claim hides the verdict "undecided", so check its conditions here.
@@ -71,7 +71,7 @@ def toml_value(value: object) -> str:
 def portable_replay(text: str, title: str, kind: str, directory: str) -> str:
     """Returns a replay file that claims only `kind`, and runs in the relative `directory`."""
     test = tomllib.loads(text)["test"] | {"claim": [f"{kind}=0"], "directory": directory}
-    for key in ("budget", "jobs", "reruns"):
+    for key in ("budget", "jobs", "reruns", "test-file"):
         test.pop(key, None)
     faults = test.pop("fault") if test["fault"] else []
     lines = [f"# {title}"]

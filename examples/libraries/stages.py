@@ -65,7 +65,7 @@ class Stages:
     further_claims: Sequence[str]
 
     def search(self, row: Row) -> None:
-        arguments = [SEARCH_SKIPS, "--keep-going", "--", *row.command]
+        arguments = [SEARCH_SKIPS, "--", *row.command]
         outcome = self._explore(row, "search", KINDS, arguments)
         kinds = {kind: outcomes.status(outcome, kind) for kind in KINDS}
         outcome["further"] += self._without_broker_faults(row, outcomes.findings(outcome))
@@ -88,7 +88,7 @@ class Stages:
     def change(self, row: Row) -> None:
         if not row.changed_command:
             return
-        arguments = [SEARCH_SKIPS, "--", *row.changed_command]
+        arguments = [SEARCH_SKIPS, "--fail-fast", "--", *row.changed_command]
         outcome = self._explore(row, "change", row.changed_claims, arguments)
         verdict = {key: outcome.get(key) for key in ("verdict", "kind", "cause")}
         with updating(row) as result:
@@ -103,7 +103,7 @@ class Stages:
             keep_replays(row, "search", finding, replays)
 
     def classes(self, row: Row) -> None:
-        arguments = [*classes.OPTIONS, "--keep-going", "--jobs=1", "--reruns=1"]
+        arguments = [*classes.OPTIONS, "--jobs=1", "--reruns=1"]
         kinds = sorted({"lost", *row.promised, *self.further_claims})
         outcome = self._explore(row, "classes", kinds, [*arguments, "--", *row.command])
         with updating(row) as result:
@@ -130,7 +130,8 @@ class Stages:
         # A write that only the leader has acknowledged is not lost unless that broker fails.
         kinds = {it["kind"] for it in found if it["cause"] != "acks"}
         kinds -= {it["kind"] for it in found if not outcomes.needs_broker_fault(it)}
-        arguments = [SEARCH_SKIPS, "--skip", ",".join(outcomes.BROKER_FAULTS), "--", *row.command]
+        skipped = ",".join(outcomes.BROKER_FAULTS)
+        arguments = [SEARCH_SKIPS, "--fail-fast", "--skip", skipped, "--", *row.command]
         return [self._explore(row, f"search-{kind}", [kind], arguments) for kind in sorted(kinds)]
 
     def _totals(self, row: Row, stage: str, outcome: Json) -> Json:

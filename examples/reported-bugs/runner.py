@@ -52,7 +52,7 @@ class Runner:
     def search(self, bug: Bug, options: Sequence[str]) -> Attempt:
         """Searches the affected release for a failure that the fixed release does not have.
 
-        Only a search that has stopped at another bug is repeated with `--keep-going`.
+        Only a search that has stopped at another bug is repeated without `--fail-fast`.
         """
         attempt: Attempt = {}
         try:
@@ -69,11 +69,11 @@ class Runner:
     def attempts(self, bug: Bug, options: Sequence[str]) -> Iterator[Attempt]:
         """Yields the result so far after each run of `sim test`."""
         directory = prepare(bug)
-        report = self.test(bug, "buggy", directory, options)
+        report = self.test(bug, "buggy", directory, [*options, "--fail-fast"])
         yield {"buggy": report.outcome}
         yield from self.replay_findings(bug, directory, report)
         if report.outcome.verdict == "violated":
-            report = self.test(bug, "buggy", directory, [*options, "--keep-going"])
+            report = self.test(bug, "buggy", directory, options)
             yield from self.replay_findings(bug, directory, report)
 
     def replay_findings(self, bug: Bug, directory: Path, report: Report) -> Iterator[Attempt]:

@@ -258,7 +258,8 @@ fn input_files(file: Option<&Path>, test: &Test) -> Vec<PathBuf> {
         // An argument can be `TOPIC=FILE`, `FILE#MESSAGE`, or a line for the shell.
         paths.extend(argument.split(['=', '#', ' ']).chain([&**argument]).map(PathBuf::from));
     }
-    paths.iter().map(|path| directory.join(path)).chain(file.map(Path::to_owned)).collect()
+    let files = file.into_iter().chain(test.test_file()).map(Path::to_owned);
+    paths.iter().map(|path| directory.join(path)).chain(files).collect()
 }
 
 /// Fails if a file is for `sim replay`.
@@ -314,14 +315,20 @@ pub fn command(args: &TestArgs, words: &[OsString]) -> Result<u8, CommandError> 
     let lcov = FileKind::Lcov.at_option(args.lcov.as_ref());
     check_files(output.files().chain(recording).chain(lcov.clone()), &input_files(file, &test))?;
     if let Some(file) = file {
-        warn(&format!("{} runs these commands:", file.display()));
+        match test.test_file().filter(|named| *named != file) {
+            Some(named) => {
+                seedlog_init::check_edited(named)?;
+                warn(&format!("{} with {} runs these commands:", file.display(), named.display()));
+            }
+            None => warn(&format!("{} runs these commands:", file.display())),
+        }
         test.commands().iter().for_each(|command| warn(&format!("  {command}")));
         let servers = test.servers();
         if test.spec.allow_remote && !args.spec.allow_remote && !servers.is_empty() {
             warn(&format!(
                 "warning: {} sets allow-remote, so the test may write to these servers even on \
                  other machines:",
-                file.display()
+                test.test_file().unwrap_or(file).display()
             ));
             servers.iter().for_each(|server| warn(&format!("  {server}")));
         }

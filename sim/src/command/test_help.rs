@@ -92,7 +92,7 @@ const GROUPS: &[Group] = &[
     },
     Group {
         heading: "Choose the faults",
-        options: "budget faults skip keep-going upgrade grace-period seed",
+        options: "budget faults skip fail-fast keep-going upgrade grace-period seed",
     },
     Group { heading: "Repeat a failure", options: "replay debug exact kafka" },
     Group { heading: "Write reports", options: "verbose html json junit lcov record" },

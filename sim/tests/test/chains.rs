@@ -58,7 +58,7 @@ fn an_error_that_kafka_does_not_return_is_refused() {
 #[ignore = "slow"]
 fn a_search_finds_and_shrinks_a_bug_that_no_planned_fault_reaches() {
     let Some(directory) = &project("chain", "needs-chain") else { return };
-    let options = ["test.toml", "--faults", "load", "--budget", "10m"];
+    let options = ["test.toml", "--faults", "load", "--budget", "10m", "--fail-fast"];
     let found = report(directory, &options);
     let faults = found["faults"].as_array().expect("it has a finding");
     let actions = Vec::from_iter(faults.iter().map(|fault| &fault["action"]));
@@ -74,11 +74,27 @@ fn one_search_lists_two_bugs_with_one_cause_at_their_places() {
     // A place is relative to the root of its repository.
     fs::create_dir(directory.join(".git")).expect("the directory is writable");
     let options = ["test.toml", "--faults", "errors", "--budget", "essential"];
-    let first = report(directory, &options);
-    assert!(first["text"].as_str().is_some_and(|text| text.contains("--keep-going")), "{first}");
-    let all = report(directory, &[&options[..], &["--keep-going"]].concat());
+    let first = report(directory, &[&options[..], &["--fail-fast"]].concat());
+    assert!(first["text"].as_str().is_some_and(|text| text.contains("--fail-fast")), "{first}");
+    let all = report(directory, &options);
     let further = &all["further"][0];
     assert!(further["verdict"] == "violated" && further["place"] != all["place"], "{all}");
     let file = further["replay"].as_str().expect("it has its own file");
     assert_eq!(report(directory, &["--replay", file])["place"], further["place"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_default_search_lists_each_of_four_bugs_once() {
+    let Some(directory) = &project("four-bugs", "") else { return };
+    fs::write(directory.join("service.py"), include_str!("four_bugs.py")).expect("it is writable");
+    let all = report(directory, &["test.toml", "--http", "payments", "--http", "shipping"]);
+    let further = all["further"].as_array().expect("it is a list");
+    let bugs = [&all].into_iter().chain(further).filter(|it| it["verdict"] == "violated");
+    let mut causes = Vec::from_iter(bugs.map(|bug| bug["cause"].as_str().unwrap_or_default()));
+    causes.sort_unstable();
+    let expected =
+        ["ignored-send-error", "poison-record", "retry-without-idempotency-key", "swallowed-error"];
+    assert_eq!(causes, expected, "{}", all["text"]);
+    assert!(all["text"].as_str().is_some_and(|text| text.starts_with("violated: 4 bugs\n  1. ")));
 }

@@ -34,7 +34,7 @@ pub fn report(directory: &Path, arguments: &[&str]) -> Value {
 #[test]
 fn a_failing_trial_repeats_exactly_until_the_application_changes() {
     let Some(directory) = &project("exact", "drops") else { return };
-    let found = report(directory, &["test.toml", "--faults", "errors"]);
+    let found = report(directory, &["test.toml", "--faults", "errors", "--fail-fast"]);
     assert!(found["verdict"] == "violated" && found["repeats_exactly"] == true, "{found}");
     let exact = ["test", "--exact", "--replay", found["replay"].as_str().expect("it has a file")];
     assert_eq!(report(directory, &exact[1..])["digest"], found["digest"]);

@@ -40,7 +40,10 @@ fn test(directory: &Path, mode: &str, keys: &str, faults: &[&str]) -> (Option<i3
     }
     fs::write(directory.join("test.toml"), file).expect("the file is writable");
     let replay = (!faults.is_empty()).then_some("--replay");
-    run(directory, &Vec::from_iter(["test"].into_iter().chain(replay).chain(["test.toml"])))
+    run(
+        directory,
+        &Vec::from_iter(["test", "--fail-fast"].into_iter().chain(replay).chain(["test.toml"])),
+    )
 }
 
 #[test]

@@ -68,7 +68,7 @@ fn a_pass_names_what_it_has_not_reached() {
 #[test]
 fn a_bug_in_another_type_of_event_is_found_at_its_handler() {
     let Some(directory) = &project("other-type", "drops") else { return };
-    let found = report(directory, &[&["test.toml"][..], &FEW_FAULTS].concat());
+    let found = report(directory, &[&["test.toml", "--fail-fast"][..], &FEW_FAULTS].concat());
     assert!(found["verdict"] == "violated", "{found}");
     let handler = json!({ "file": "service.py", "line": line_of("except KafkaException") });
     assert_eq!(found["place"], handler);
@@ -155,7 +155,7 @@ fn a_type_with_its_own_topic_is_tested_too() {
     let lines = file.lines().filter(|line| !line.starts_with("output"));
     fs::write(directory.join("test.toml"), Vec::from_iter(lines).join("\n"))
         .expect("it is writable");
-    let found = report(directory, &[&["test.toml"][..], &FEW_FAULTS].concat());
+    let found = report(directory, &[&["test.toml", "--fail-fast"][..], &FEW_FAULTS].concat());
     assert!(found["verdict"] == "violated", "{found}");
     assert_eq!(found["place"]["line"], line_of("except KafkaException"));
 }

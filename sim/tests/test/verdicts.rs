@@ -24,7 +24,7 @@ pub fn run(directory: &Path, args: &[&str]) -> (Option<i32>, String) {
 
 /// Runs a test, and checks that its recording gives the same report.
 fn test(directory: &Path, options: &[&str], mode: &[&str]) -> (Option<i32>, String) {
-    let common = ["--record", "test.trials", "--reruns", "1", "--", "sh", "billing"];
+    let common = ["--fail-fast", "--record", "test.trials", "--reruns", "1", "--", "sh", "billing"];
     let (code, output) = finish(start(directory, &[options, &common, mode].concat()));
     let (replayed_code, replayed) = run(directory, &["replay", "test.trials"]);
     assert!(replayed.len() > 40 && output.starts_with(&replayed), "{output}\n{replayed}");

@@ -93,7 +93,14 @@ fn public_dump(sql: &str, hide: &dyn Fn(&str) -> String) -> String {
         } else {
             // A column's default or a function may have a secret too.
             let public_literal = |found: &Captures<'_>| {
-                format!("'{}'", if record::has_secret(&found[1].replace("''", "'"), hide) { LOGIN } else { &found[1] })
+                format!(
+                    "'{}'",
+                    if record::has_secret(&found[1].replace("''", "'"), hide) {
+                        LOGIN
+                    } else {
+                        &found[1]
+                    }
+                )
             };
             let line = regex!("'((?:[^']|'')*)'").replace_all(line, public_literal);
             public += &line;

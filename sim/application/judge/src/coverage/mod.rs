@@ -1,6 +1,7 @@
 //! Hands out the cases of a search, and keeps the result of each.
 
 mod adapt;
+mod repeats;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -15,11 +16,11 @@ use crate::broadcast::{DroppedInput, dropped_input};
 use crate::call::TableName;
 use crate::claim::Kind;
 use crate::diagnosis::Cause;
-use crate::fault::{Action, Class, Fault};
+use crate::fault::{Action, Class, Fault, main_fault};
 use crate::history::{Destination, Evaluations, EventKind, History, RequestKind, StepResult};
 use crate::inventory::Inventory;
 use crate::model::is_for_dead_letters;
-use crate::plan::{Case, Plan, Position, Recovery, includes};
+use crate::plan::{Case, Plan, Position, Recovery};
 use crate::reactions::Reactions;
 use crate::recovery::RecoveryTime;
 use crate::review::Review;
@@ -98,6 +99,9 @@ pub struct Entry {
     /// Whether it begins with faults that have led to a new error branch.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_extension: bool,
+    /// Whether it was aborted because it needed too much of the budget.
+    #[serde(skip)]
+    pub is_too_slow: bool,
 }
 
 impl Entry {
@@ -110,6 +114,7 @@ impl Entry {
             attempts: 0,
             is_at_recovery: false,
             is_extension: false,
+            is_too_slow: false,
         }
     }
 
@@ -130,6 +135,7 @@ impl Entry {
             (false, false) => OTHER_ATTEMPTS,
         };
         match self.status {
+            Status::Waiting if self.is_too_slow => false,
             Status::Waiting => !self.is_chain || self.case.is_essential,
             Status::Missed(Miss::NoEarlyCommit) => false,
             Status::Missed(_) => self.attempts < max_attempts,
@@ -300,6 +306,10 @@ pub struct Coverage {
     chains_in_a_row: usize,
     /// The faults of each known failure.
     avoided: Vec<Vec<Fault>>,
+    /// The main fault of each round that has violated a claim.
+    failed: Vec<Fault>,
+    /// Whether the search has confirmed a failure, so that it can no longer pass.
+    pub has_bug: bool,
     pub inputs: u64,
     pub not_judged: BTreeMap<Reason, u64>,
     /// The processes that have resumed at an offset that they did not look up.
@@ -431,18 +441,6 @@ impl Coverage {
             .any(|entry| entry.has_passed() || entry.status == Status::Missed(Miss::NoEarlyCommit))
     }
 
-    /// Lets the other cases come before those that would repeat a failure.
-    pub fn avoid(&mut self, faults: &[Fault]) {
-        if !faults.is_empty() && !self.avoided.iter().any(|known| includes(faults, known)) {
-            self.plan.iter_mut().for_each(|plan| plan.avoid(faults));
-            self.avoided.push(faults.to_vec());
-        }
-    }
-
-    fn is_avoided(&self, entry: &Entry) -> bool {
-        self.avoided.iter().any(|failure| includes(&entry.case.faults, failure))
-    }
-
     /// See [`Plan::scale_in_after`]. A known failure may be one of that deploy.
     pub fn scale_in_after(&self, case: &Case) -> Option<Case> {
         self.plan.as_ref()?.scale_in_after(case).filter(|_| self.avoided.is_empty())
@@ -459,14 +457,15 @@ impl Coverage {
         if state.is_some_and(|state| state.rounds >= MAX_ROUNDS) {
             return None;
         }
-        let pending = || self.entries.iter().enumerate().filter(|(_, entry)| entry.needs_run());
-        let has_essential = pending().any(|(_, entry)| entry.case.is_essential);
+        let pending = self.entries.iter().enumerate().filter(|(_, entry)| entry.needs_run());
+        let pending = Vec::from_iter(pending.map(|(id, entry)| (id, entry, self.is_urgent(entry))));
+        let has_urgent = pending.iter().any(|(_, _, is_urgent)| *is_urgent);
         // A short case comes first even if it needs a new trial.
         let has_short =
-            pending().any(|(_, entry)| entry.case.is_essential && !entry.case.is_long());
-        let wants_only_essential = has_essential || self.extent == Extent::Essential;
-        let candidates = pending().filter(|(_, entry)| {
-            let is_postponed_as_optional = wants_only_essential && !entry.case.is_essential;
+            pending.iter().any(|(_, entry, is_urgent)| *is_urgent && !entry.case.is_long());
+        let wants_only_urgent = has_urgent || self.extent == Extent::Essential;
+        let candidates = pending.into_iter().filter(|(_, entry, is_urgent)| {
+            let is_postponed_as_optional = wants_only_urgent && !is_urgent;
             let is_postponed_as_long = has_short && entry.case.is_long();
             !is_postponed_as_optional
                 && !is_postponed_as_long
@@ -474,30 +473,31 @@ impl Coverage {
         });
         // A new trial is the only chance for the cases that need one, and no chain has a backlog
         // as large as the planned ones.
-        let best = candidates.min_by_key(|(id, entry)| {
+        let best = candidates.min_by_key(|(id, entry, is_urgent)| {
             let can_wait = !entry.case.needs_new_trial()
                 && !entry.is_at_recovery
                 && !entry.case.is_backlog_alone();
-            match entry.case.is_essential {
+            match is_urgent {
                 true => (false, false, 0, false, *id),
                 false => {
-                    (self.is_avoided(entry), !entry.is_extension, entry.attempts, can_wait, *id)
+                    (self.repeats(&entry.case), !entry.is_extension, entry.attempts, can_wait, *id)
                 }
             }
         });
-        let is_chain_due = best.is_none_or(|(_, entry)| {
+        let is_chain_due = best.is_none_or(|(_, entry, _)| {
             let may_wait = !entry.is_extension && self.chains_in_a_row < CHAINS_PER_PLANNED_CASE;
-            may_wait || self.is_avoided(entry)
+            may_wait || self.repeats(&entry.case)
         });
-        let planned = best.map(|(id, _)| id);
-        let id = if self.extent == Extent::Unlimited && !has_essential && is_chain_due {
+        let planned = best.map(|(id, ..)| id);
+        let id = if self.extent == Extent::Unlimited && !has_urgent && is_chain_due {
             self.add_chain(state).or(planned)?
         } else {
             planned?
         };
         self.chains_in_a_row = if self.entries[id].is_chain { self.chains_in_a_row + 1 } else { 0 };
         self.entries[id].status = Status::Running;
-        Some(Job { id, case: self.entries[id].case.clone() })
+        let entry = &self.entries[id];
+        Some(Job { id, case: Case { is_essential: self.is_urgent(entry), ..entry.case.clone() } })
     }
 
     /// Counts a finished trial. `tolerated` is the cause of its violations, if the user has
@@ -590,6 +590,8 @@ impl Coverage {
                 u64::from(status.is_covered() || status == Status::Missed(Miss::NoEarlyCommit));
             if matches!(status, Status::Skipped(_)) && !review.has_only_duplicates() {
                 self.avoid(&round.fired);
+            } else if status == Status::Violated {
+                self.failed.extend(main_fault(&round.fired).cloned());
             }
             let example = || Example { trial: trial.clone(), round: index };
             if let Status::Stalled(_) = status {

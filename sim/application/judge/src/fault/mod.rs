@@ -301,6 +301,15 @@ impl Fault {
         Fault::new(action, process, When::Before, Target::None)
     }
 
+    /// Returns whether two faults fire at the same requests, which one line of code has sent.
+    pub fn has_same_site(&self, other: &Fault) -> bool {
+        self.process == other.process
+            && self.request == other.request
+            && self.topic == other.topic
+            && self.call == other.call
+            && self.event_type == other.event_type
+    }
+
     /// Returns the delay of the other handler in a race.
     pub fn of_other_handler(&self) -> Option<Fault> {
         let OtherHandler { process, request, call } = self.other.as_deref()?;

@@ -2,6 +2,7 @@
 //! `search_json` have the keys of `--json`, and `page` has the data of the HTML page.
 
 mod accept;
+mod bugs;
 mod classes;
 mod clock;
 mod code;
@@ -64,8 +65,8 @@ const MIN_LABEL_WIDTH: usize = 8;
 const COUNTS: &str =
     "the first line counts one trial; the table has the most of any fault in any trial";
 
-const MORE: &str = "the search stopped at its first bug; --keep-going lists the distinct ones, and \
-    --verbose what was tested";
+const MORE: &str = "the search stopped at its first bug; without --fail-fast it lists the distinct \
+    ones, and --verbose shows what was tested";
 
 /// A label and its text.
 type Row = (&'static str, String);
@@ -437,7 +438,7 @@ impl Outcome {
             outcome.rows.search.push(("more", MORE.into()));
             outcome.shows_classes = false;
         }
-        if findings.is_empty() || test.keep_going {
+        if findings.is_empty() || (results.has_plan && test.keep_going) {
             let others = undecided.iter().skip(usize::from(findings.is_empty()));
             for Undecided { reason, .. } in others {
                 outcome.rows.search.push(("missed", format!("{reason} [{}]", reason.id.name())));
@@ -529,8 +530,8 @@ impl Outcome {
     }
 
     /// Returns the verdict, the timeline and the rows of its trial.
-    fn trial_text(&self) -> String {
-        let mut text = format!("{}: {}\n", self.label, self.summary);
+    fn trial_text(&self, label: &str) -> String {
+        let mut text = format!("{label}: {}\n", self.summary);
         let Rows { reached, diagnosis, advice, next_steps, .. } = &self.rows;
         let separator = if diagnosis.is_empty() { "" } else { "\n" };
         text += &rows_text(diagnosis);
@@ -551,10 +552,7 @@ impl Outcome {
     pub fn text(&self) -> String {
         let (findings, notes): (Vec<&Outcome>, Vec<&Outcome>) =
             self.further.iter().partition(|it| it.finding.is_some());
-        let mut text = self.trial_text();
-        for finding in &findings {
-            let _ = write!(text, "\n{}", finding.trial_text());
-        }
+        let mut text = bugs::text(self, &findings);
         let table = if self.shows_classes { self.totals.classes.text() } else { String::new() };
         if !table.is_empty() {
             let _ = writeln!(text, "\n{table}");

@@ -62,7 +62,7 @@ impl Settings {
             output_files: test.spec.output_file.clone(),
             has_file: test.has_file && test.spec.fault.is_none(),
             shard: test.shard,
-            keep_going: test.spec.keep_going,
+            keep_going: !test.spec.fail_fast,
             isolate: test.is_isolated(),
             invariants: test.queries.iter().map(|query| query.invariant.name.clone()).collect(),
             has_check: test.spec.check.is_some(),

@@ -1,34 +1,47 @@
 //! Tells the distinct bugs of a search apart.
 
-use crate::code::{Place, TrialLog};
+use crate::code::{Part, Place, Sources, TrialLog, involved_lines};
 use crate::diagnosis::{Cause, Diagnosis};
 use crate::event::EventKind;
-use crate::fault::{Action, Fault, main_fault};
+use crate::fault::{Fault, main_fault};
 use crate::plan::includes;
-use crate::results::{Finding, Suspect, failed_call};
+use crate::results::failed_call;
 use crate::trial::Finished;
 use crate::verdict::Violation;
 
-/// The most failures with one cause that are reduced, if they do not look like a known bug.
-const SUSPECTS_PER_CAUSE: usize = 4;
-
 /// What makes two failures the same bug.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone)]
 pub struct Identity {
     violation: Violation,
     cause: Cause,
-    place: Option<Place>,
+    faults: Vec<Fault>,
+    /// The error branch that has dropped an input.
+    handler: Option<Place>,
+    /// Where the log says that an input has failed.
+    logged: Option<Place>,
+    /// The other lines that a report would name, such as those of a send and of a commit.
+    involved: Vec<Place>,
     call: Option<String>,
     /// The last error before a hang.
     error: Option<EventKind>,
-    /// Where a thread is blocked during a hang. Only a confirmed failure has a thread dump.
+    /// Where a thread is blocked during a hang. Only a reduced failure has a thread dump.
     blocked: Option<Place>,
-    /// The main fault, if the cause is unknown.
-    action: Option<Action>,
+}
+
+/// Compares two values, if both are known.
+fn are_equal<T: PartialEq>(one: Option<&T>, other: Option<&T>) -> Option<bool> {
+    Some(one? == other?)
 }
 
 impl Identity {
-    fn of(diagnosis: &Diagnosis, trial: &Finished, faults: &[Fault]) -> Identity {
+    /// `normal` is a run without faults.
+    pub fn of(
+        sources: &Sources,
+        diagnosis: &Diagnosis,
+        trial: &Finished,
+        faults: &[Fault],
+        normal: Option<&Finished>,
+    ) -> Identity {
         let Diagnosis { violation, cause, input, .. } = *diagnosis;
         let history = &trial.history;
         let log = TrialLog::new(trial);
@@ -39,84 +52,66 @@ impl Identity {
             let last = events.rfind(|event| matches!(event.kind, EventKind::Error(..)))?;
             Some(last.kind.clone())
         });
+        let mut lines = involved_lines(sources, diagnosis, trial, normal, &[]).unwrap_or_default();
+        let handler = lines.extract_if(.., |line| line.part == Part::Handler).next();
         Identity {
             violation,
             cause,
-            place: input.and_then(|input| log.place_for(input)),
+            faults: faults.to_vec(),
+            handler: handler.map(|line| line.place),
+            logged: input.and_then(|input| log.place_for(input)),
+            involved: lines.into_iter().map(|line| line.place).collect(),
             call: input.and_then(|input| failed_call(trial, &log, input, cause, faults)),
             error,
             blocked: None,
-            action: main_fault(faults).filter(|_| cause == Cause::Unknown).map(|it| it.action),
         }
     }
 
-    fn of_suspect(Suspect { diagnosis, example, .. }: &Suspect) -> Identity {
-        Identity::of(diagnosis, &example.trial, example.faults())
+    pub fn blocked_at(self, blocked: Option<Place>) -> Identity {
+        Identity { blocked, ..self }
     }
 
-    /// Only some faults make an application log an error, and one place can have several calls.
-    fn is_same_bug(&self, other: &Identity) -> bool {
-        let has_same_origin = match (&self.place, &other.place) {
-            (Some(one), Some(another)) if one != another => false,
-            _ => self.call.is_none() || other.call.is_none() || self.call == other.call,
-        };
-        let has_same_hang = match (&self.blocked, &other.blocked) {
-            (Some(one), Some(another)) => one == another,
-            _ => self.error == other.error,
-        };
-        self.violation == other.violation
-            && self.cause == other.cause
-            && has_same_hang
-            && self.action == other.action
-            && has_same_origin
-    }
-}
-
-/// The failures that a search has tried to confirm.
-#[derive(Default)]
-pub struct Bugs {
-    examined: Vec<Identity>,
-    /// One for each finding, in the same order.
-    found: Vec<Identity>,
-}
-
-impl Bugs {
-    /// Returns whether a failure may be another bug than those of some findings.
-    pub fn may_be_new(&self, suspect: &Suspect, findings: &[Finding]) -> bool {
-        let identity = Identity::of_suspect(suspect);
-        let is_known = findings.iter().zip(&self.found).any(|(finding, known)| {
-            let has_its_faults = known.violation == identity.violation
-                && known.cause == identity.cause
-                && includes(suspect.example.faults(), &finding.faults);
-            finding.reruns.reproduced > 0 && (has_its_faults || known.is_same_bug(&identity))
-        });
-        let similar = (self.examined.iter())
-            .filter(|other| other.violation == identity.violation && other.cause == identity.cause);
-        !is_known && similar.count() < SUSPECTS_PER_CAUSE
+    pub fn has_cause(&self) -> bool {
+        self.cause != Cause::Unknown
     }
 
-    pub fn note_examined(&mut self, suspect: &Suspect) {
-        self.examined.push(Identity::of_suspect(suspect));
+    pub fn has_same_diagnosis(&self, other: &Identity) -> bool {
+        self.violation == other.violation && self.cause == other.cause
     }
 
-    /// Adds a finding, unless a confirmed one has its bug. Returns whether it is new.
-    pub fn add_finding(&mut self, findings: &mut Vec<Finding>, finding: Finding) -> bool {
-        let identity = Identity {
-            blocked: finding.threads.blocked.clone(),
-            ..Identity::of(&finding.diagnosis, &finding.trial, &finding.faults)
-        };
-        match self.found.iter().position(|known| known.is_same_bug(&identity)) {
-            Some(index) if findings[index].reruns.reproduced > 0 => return false,
-            Some(index) => {
-                findings[index] = finding;
-                self.found[index] = identity;
-            }
-            None => {
-                findings.push(finding);
-                self.found.push(identity);
-            }
+    /// Returns whether two failures are at one line, if both have a line of the same kind.
+    fn has_same_place(&self, other: &Identity) -> Option<bool> {
+        are_equal(self.handler.as_ref(), other.handler.as_ref())
+            .or_else(|| are_equal(self.blocked.as_ref(), other.blocked.as_ref()))
+            .or_else(|| are_equal(self.logged.as_ref(), other.logged.as_ref()))
+    }
+
+    /// A place decides, because one mistake can have several causes, and break several claims.
+    pub fn is_same_bug(&self, other: &Identity) -> bool {
+        if let Some(is_same) = self.has_same_place(other) {
+            return is_same;
         }
-        true
+        let has_same_violation = self.violation == other.violation;
+        if self.cause == other.cause {
+            let has_same_call = are_equal(self.call.as_ref(), other.call.as_ref()) != Some(false);
+            return has_same_call
+                && self.error == other.error
+                && (has_same_violation || self.has_cause());
+        } else if self.has_cause() && other.has_cause() {
+            return has_same_violation
+                && self.involved.iter().any(|it| other.involved.contains(it));
+        }
+        // Only its fault says anything about a failure without a cause.
+        let faults = main_fault(&self.faults).zip(main_fault(&other.faults));
+        faults.is_some_and(|(one, another)| one.has_same_site(another))
+    }
+
+    /// Returns whether a failure that is not reduced yet would lead to a known one.
+    pub fn repeats(&self, known: &Identity) -> bool {
+        let has_its_faults = self.has_same_diagnosis(known)
+            && self.has_same_place(known) != Some(false)
+            && includes(&self.faults, &known.faults);
+        has_its_faults || self.is_same_bug(known)
     }
 }
 
@@ -127,17 +122,46 @@ mod tests {
 
     use super::*;
     use crate::claim::Kind;
+    use crate::fault::{Action, When};
+
+    fn place(line: u32) -> Place {
+        Place { file: "billing.py".into(), line }
+    }
+
+    fn failure(kind: Kind, cause: Cause, api: Api) -> Identity {
+        Identity {
+            violation: Violation::Claim(kind),
+            cause,
+            faults: vec![Fault::new(Action::ServerError, "app", When::Before, api)],
+            handler: None,
+            logged: None,
+            involved: Vec::new(),
+            call: None,
+            error: None,
+            blocked: None,
+        }
+    }
 
     fn hang(error: ErrorCode, line: Option<u32>) -> Identity {
-        Identity {
-            violation: Violation::Claim(Kind::Stuck),
-            cause: Cause::Hang,
-            place: None,
-            call: None,
-            error: Some(EventKind::Error(Api::OffsetCommit, error)),
-            blocked: line.map(|line| Place { file: "billing.py".into(), line }),
-            action: None,
-        }
+        let error = Some(EventKind::Error(Api::OffsetCommit, error));
+        Identity { error, ..failure(Kind::Stuck, Cause::Hang, Api::OffsetCommit) }
+            .blocked_at(line.map(place))
+    }
+
+    #[test]
+    fn one_error_branch_is_one_bug_whatever_it_leads_to() {
+        let at = |line, failure| Identity { handler: Some(place(line)), ..failure };
+        let loss = failure(Kind::Lost, Cause::CommitBeforeAck, Api::Produce);
+        let stall = failure(Kind::Stuck, Cause::Unknown, Api::Fetch);
+        assert!(at(7, loss.clone()).is_same_bug(&at(7, stall)));
+        assert!(!at(7, loss.clone()).repeats(&at(9, loss)));
+    }
+
+    #[test]
+    fn a_failure_without_a_cause_belongs_to_the_bug_at_the_site_of_its_fault() {
+        let loss = failure(Kind::Lost, Cause::CommitBeforeAck, Api::Produce);
+        assert!(loss.is_same_bug(&failure(Kind::Stuck, Cause::Unknown, Api::Produce)));
+        assert!(!loss.is_same_bug(&failure(Kind::Lost, Cause::Unknown, Api::Fetch)));
     }
 
     #[test]

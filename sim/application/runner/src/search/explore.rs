@@ -1,4 +1,4 @@
-//! Runs the planned cases and random chains, until one fails repeatedly or the time is up.
+//! Runs the planned cases and random chains, until the time is up. `examine` gets their failures.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -10,8 +10,7 @@ use seedlog::collections::CompactSort as _;
 
 use seedlog_run::delivery::counted;
 
-use super::bugs::Bugs;
-use super::confirm::{Doubtful, InputLimit};
+use super::examine::Failures;
 use super::progress::Progress;
 use super::scheduler::{self, Work};
 use super::sequence::{Batch, Sequence, Startable};
@@ -22,15 +21,14 @@ use crate::blind_spots::{blind_spots, unjudged_order, untested_rules};
 use crate::claim::{Kind, highest_bound};
 use crate::conclusion::Undecided;
 use crate::coverage::{Coverage, Extent, Status, round_at};
-use crate::fault::{Fault, describe_all};
+use crate::fault::Fault;
 use crate::plan::{Case, Plan, Position};
 use crate::report::{describe_requests, describe_rounds, number};
-use crate::results::{Finding, Results, Suspect};
+use crate::results::{Results, Suspect};
 use crate::resume::Resume;
 use crate::trial::{Context, Finished, Job, Miss, Schedule, Seed, State, run_with_faults};
 use crate::undecided::UndecidedReason;
 use crate::untested;
-use crate::verdict::Violation;
 
 /// After a failure, how long the more promising cases before it may go on. One of them may have a
 /// simpler cause.
@@ -39,6 +37,12 @@ const GRACE: Duration = Duration::from_secs(3);
 /// With the two runs without faults, a pass then misses a bug in one start of three with a
 /// probability below 1%.
 const MIN_STARTS: usize = 10;
+
+/// Once a bug is confirmed, no pass depends on the essential cases. They then get only this much
+/// time beyond the budget.
+const OVERTIME_WITH_BUG: Duration = Duration::from_mins(3);
+/// From then on, one case may use only this part of the budget.
+const MIN_CASES_PER_BUDGET: u32 = 4;
 
 /// The failure that a search confirms next.
 #[derive(Clone, Copy)]
@@ -59,6 +63,8 @@ struct Exploration<'a> {
     /// When the time is up for the other cases, and for the essential ones.
     soft_deadline: Instant,
     deadline: Instant,
+    /// The real time after which a case is given up.
+    max_case_time: Option<Duration>,
     failure: Mutex<Option<Failure>>,
     progress: Mutex<Progress>,
     /// With the real clock, nothing repeats, so each trial takes its cases as it goes.
@@ -106,12 +112,16 @@ impl Exploration<'_> {
         sequence.next_result(&mut coverage, self.startable())
     }
 
-    /// Plans the remaining trials again, so that they do not repeat the faults of a known bug.
-    fn avoid(&self, faults: &[Fault]) {
+    /// Plans the remaining trials again, so that those that repeat a known bug run last.
+    fn avoid(&self, failures: &Failures) {
+        if !failures.has_bug() {
+            return;
+        }
         let sequence = self.sequence.as_ref().map(lock);
         let mut coverage = lock(&self.coverage);
         sequence.into_iter().for_each(|mut sequence| sequence.close(&mut coverage));
-        coverage.avoid(faults);
+        coverage.has_bug = true;
+        failures.bug_faults().for_each(|faults| coverage.avoid(faults));
     }
 
     fn progress(&self) -> String {
@@ -128,11 +138,30 @@ struct Cases<'a> {
     planned: Option<RefCell<VecDeque<Job>>>,
     /// The entry of the current round.
     current: Cell<usize>,
+    /// When that round has started.
+    started: Cell<Instant>,
+}
+
+impl Cases<'_> {
+    /// Gives up the current case if it has used up its part of the budget, and returns whether it
+    /// has.
+    fn gives_up(&self, current: &Job) -> bool {
+        let exploration = self.exploration;
+        let is_over = |limit: Duration| self.started.get().elapsed() > limit;
+        if !exploration.max_case_time.is_some_and(is_over) || exploration.is_slow(&current.case) {
+            return false;
+        }
+        if let Some(entry) = lock(&exploration.coverage).entries.get_mut(current.id) {
+            entry.is_too_slow = true;
+        }
+        true
+    }
 }
 
 impl Schedule for Cases<'_> {
     fn next(&self, state: State) -> Option<Job> {
         lock(&self.exploration.progress).ended.insert(self.current.get());
+        self.started.set(Instant::now());
         let job = match &self.planned {
             Some(jobs) => jobs
                 .borrow_mut()
@@ -153,6 +182,7 @@ impl Schedule for Cases<'_> {
         exploration.should_stop()
             || (is_optional && Instant::now() >= exploration.soft_deadline)
             || self.is_cancelled(current)
+            || self.gives_up(current)
     }
 
     fn is_cancelled(&self, current: &Job) -> bool {
@@ -208,6 +238,7 @@ impl Work for Exploration<'_> {
             exploration: self,
             planned: is_planned.then(|| jobs.into()),
             current: first.id.into(),
+            started: Instant::now().into(),
         };
         let context = Context { seed: Seed::of_search(self.seed, index), ..*self.context };
         let trial =
@@ -227,25 +258,6 @@ impl Work for Exploration<'_> {
     fn cancel(&self) {
         *lock(&self.failure) = Some(Failure { id: 0, at: Instant::now() });
     }
-}
-
-/// The failures that need no further confirmation.
-#[derive(Default)]
-struct Dismissed {
-    /// What explains failures by the number of their inputs, and the cases that had those.
-    limits: Vec<InputLimit>,
-    cases: Vec<usize>,
-    bugs: Bugs,
-}
-
-impl Dismissed {
-    fn explains(&self, failure: &Doubtful) -> bool {
-        self.limits.iter().any(|limit| limit.explains(failure))
-    }
-}
-
-fn doubtful(baseline: &Baseline, suspect: &Suspect) -> Option<Doubtful> {
-    Doubtful::of(baseline, &suspect.diagnosis, &suspect.example.trial, suspect.example.faults())
 }
 
 impl Search<'_> {
@@ -294,6 +306,7 @@ impl Search<'_> {
             extent,
             soft_deadline: self.soft_deadline,
             deadline,
+            max_case_time: None,
             failure: Mutex::new(None),
             progress: Mutex::new(Progress::new(speed.unwrap_or(1), self.jobs.min)),
             sequence,
@@ -311,27 +324,21 @@ impl Search<'_> {
             can_search &= self.works_with_competition(&trial, results);
             suspects.extend(self.record(&exploration, &trial, results));
         }
-        let mut dismissed = Dismissed::default();
-        loop {
-            let started = Instant::now();
-            self.confirm_all(&exploration, suspects, &mut dismissed, &mut results.findings)?;
-            if test.spec.keep_going {
-                // The budget is for the search.
-                exploration.soft_deadline += started.elapsed();
-                exploration.deadline += started.elapsed();
-            }
-            let is_found = results.findings.iter().any(|it| it.reruns.reproduced > 0);
-            if !can_search || (is_found && !test.spec.keep_going) {
-                break;
-            }
-            suspects = self.run_cases(&exploration, &mut dismissed, results)?;
-            if suspects.is_empty() && results.findings.is_empty() {
+        let mut failures = Failures::new(self.context.test, results.sample.as_ref());
+        self.examine_all(&mut exploration, suspects, &mut failures)?;
+        while can_search && !(test.spec.fail_fast && failures.has_bug()) {
+            suspects = self.run_cases(&exploration, &mut failures, results)?;
+            if suspects.is_empty() && failures.is_empty() {
                 suspects = self.run_further_starts(&exploration, results)?;
             }
             if suspects.is_empty() {
                 break;
             }
+            self.examine_all(&mut exploration, suspects, &mut failures)?;
         }
+        self.reduce_pending(baseline, &exploration.coverage, &mut failures)?;
+        let Failures { findings, dismissed, .. } = failures;
+        results.findings = findings;
         results.findings.compact_sort_by_key(|finding| finding.reruns.reproduced == 0);
         results.coverage = std::mem::take(&mut lock(&exploration.coverage));
         exploration.sequence.iter().for_each(|it| lock(it).close(&mut results.coverage));
@@ -348,6 +355,38 @@ impl Search<'_> {
             results.resume = Some(next.for_files(test.installed_files(Some(started))));
         }
         self.conclude(baseline, reasons, results);
+        Ok(())
+    }
+
+    /// Confirms the new failures among some suspects, and prepares the search to go on.
+    fn examine_all(
+        &self,
+        exploration: &mut Exploration<'_>,
+        suspects: Vec<Suspect>,
+        failures: &mut Failures,
+    ) -> Result<(), SearchError> {
+        let started = Instant::now();
+        let test = self.context.test;
+        let Exploration { baseline, coverage, sequence, .. } = &*exploration;
+        let has_urgent_case = lock(coverage).has_urgent_case()
+            || sequence.as_ref().is_some_and(|it| lock(it).has_essential_trial());
+        let postpones = has_urgent_case && !test.spec.fail_fast;
+        let known = failures.bug_faults().count();
+        self.confirm_new(baseline, coverage, suspects, postpones, failures)?;
+        if test.spec.fail_fast {
+            return Ok(());
+        }
+        if failures.bug_faults().count() != known || !postpones {
+            exploration.avoid(failures);
+        }
+        // The budget is for the search.
+        exploration.soft_deadline += started.elapsed();
+        exploration.deadline += started.elapsed();
+        if failures.has_bug() && test.extent == Extent::Unlimited {
+            exploration.deadline =
+                exploration.deadline.min(exploration.soft_deadline + OVERTIME_WITH_BUG);
+            exploration.max_case_time = Some(test.budget / MIN_CASES_PER_BUDGET);
+        }
         Ok(())
     }
 
@@ -429,23 +468,17 @@ impl Search<'_> {
     fn run_cases(
         &self,
         exploration: &Exploration<'_>,
-        dismissed: &mut Dismissed,
+        failures: &mut Failures,
         results: &mut Results,
     ) -> Result<Vec<Suspect>, SearchError> {
-        let test = self.context.test;
         let baseline = exploration.baseline;
         let mut suspects: Vec<Suspect> = Vec::new();
         *lock(&exploration.failure) = None;
         let mut count = |trial: Finished| {
             for suspect in self.record(exploration, &trial, results) {
-                if !dismissed.limits.is_empty()
-                    && doubtful(baseline, &suspect)
-                        .is_some_and(|failure| dismissed.explains(&failure))
+                if failures.dismiss_if_explained(baseline, &suspect)
+                    || !failures.may_be_new(&suspect)
                 {
-                    dismissed.cases.push(suspect.id());
-                    continue;
-                }
-                if test.spec.keep_going && !dismissed.bugs.may_be_new(&suspect, &results.findings) {
                     continue;
                 }
                 let mut failure = lock(&exploration.failure);
@@ -497,87 +530,5 @@ impl Search<'_> {
             }
         }
         Ok(Vec::new())
-    }
-
-    /// Returns whether the number of inputs explains a failure. This may take a trial.
-    fn dismiss(
-        &self,
-        baseline: &Baseline,
-        failure: Option<Doubtful>,
-        dismissed: &mut Dismissed,
-    ) -> Result<bool, SearchError> {
-        let Some(failure) = failure else { return Ok(false) };
-        if !dismissed.explains(&failure) {
-            let Some(limit) = self.find_input_limit(baseline, &failure)? else { return Ok(false) };
-            (self.console.line)(&format!("warning: {}", limit.undecided.reason));
-            dismissed.limits.push(limit);
-        }
-        Ok(true)
-    }
-
-    /// Confirms a suspect, unless the number of its inputs explains it.
-    fn examine(
-        &self,
-        exploration: &Exploration<'_>,
-        suspect: Suspect,
-        dismissed: &mut Dismissed,
-    ) -> Result<Option<Finding>, SearchError> {
-        let baseline = exploration.baseline;
-        // A reduced workload would not show whether the failure goes on.
-        let is_under_load = has_workload(suspect.example.faults());
-        if is_under_load && self.dismiss(baseline, doubtful(baseline, &suspect), dismissed)? {
-            return Ok(None);
-        }
-        let has_passed = |faults: &[Fault]| lock(&exploration.coverage).has_passed(faults);
-        let mut test = self.context.test.clone();
-        test.repeats_loss = suspect.diagnosis.violation == Violation::Claim(Kind::Lost);
-        let search = Search { context: &Context { test: &test, ..*self.context }, ..*self };
-        let finding = search.confirm(baseline, suspect, &has_passed)?;
-        let failure = Doubtful::of(baseline, &finding.diagnosis, &finding.trial, &finding.faults)
-            .filter(|failure| !is_under_load || failure.may_be_rate_limited);
-        Ok((!self.dismiss(baseline, failure, dismissed)?).then_some(finding))
-    }
-
-    /// Confirms suspects until one is reproduced, or with `--keep-going` one of each bug.
-    fn confirm_all(
-        &self,
-        exploration: &Exploration<'_>,
-        suspects: Vec<Suspect>,
-        dismissed: &mut Dismissed,
-        findings: &mut Vec<Finding>,
-    ) -> Result<(), SearchError> {
-        let keeps_going = self.context.test.spec.keep_going;
-        for suspect in suspects {
-            let is_wanted = if keeps_going {
-                dismissed.bugs.may_be_new(&suspect, findings)
-            } else {
-                findings.iter().all(|finding| finding.reruns.reproduced == 0)
-            };
-            if !is_wanted {
-                continue;
-            }
-            dismissed.bugs.note_examined(&suspect);
-            (self.console.line)(&format!(
-                "found in one trial: {}; confirming",
-                suspect.diagnosis.summary
-            ));
-            let id = suspect.id();
-            let Some(mut finding) = self.examine(exploration, suspect, dismissed)? else {
-                dismissed.cases.push(id);
-                continue;
-            };
-            self.dump_threads(exploration.baseline, &mut finding)?;
-            let is_confirmed = finding.reruns.reproduced > 0;
-            let faults = describe_all(&finding.faults);
-            let summary = format!("{}, after {faults}", finding.diagnosis.summary);
-            if is_confirmed && keeps_going {
-                exploration.avoid(&finding.faults);
-            }
-            if dismissed.bugs.add_finding(findings, finding) && is_confirmed && keeps_going {
-                let count = findings.iter().filter(|finding| finding.reruns.reproduced > 0).count();
-                (self.console.line)(&format!("bug {count}: {summary}"));
-            }
-        }
-        Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! The phases of a test: the runs without faults (`normal`, with `adapt`, `event_types`,
 //! `competition` and `advice`), the search (`explore`, with its `sequence`), and the confirmation
-//! of a failure (`confirm`).
+//! of a failure (`examine`, which tells `bugs` apart, and `confirm`).
 //!
 //! If the `monitor` finds that the simulated clock does not work, they begin again with the real
 //! one (`fallback`). A test without topics must first `discover` them, for which it may need
@@ -15,6 +15,7 @@ mod confirm;
 mod discover;
 mod error;
 mod event_types;
+mod examine;
 mod explore;
 mod fallback;
 mod fault_free;

@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use super::confirm::FirstReproduction;
+use super::confirm::Reproduction;
 use super::error::SearchError;
 use super::fallback::check_trial;
 use crate::conclusion::Undecided;
@@ -15,7 +15,7 @@ use crate::trial::Finished;
 
 #[derive(Default)]
 pub struct Monitor {
-    pub first_reproduction: FirstReproduction,
+    pub first_reproduction: Mutex<Reproduction>,
     /// The latest single rerun, which need not run again.
     pub last_rerun: Mutex<Option<Finished>>,
     pub times: Mutex<Times>,

@@ -47,6 +47,8 @@ enum Stage {
 struct Slot {
     batch: Batch,
     stage: Stage,
+    /// Whether it begins with a case that would only repeat a known bug.
+    is_postponed: bool,
 }
 
 impl Slot {
@@ -65,7 +67,7 @@ impl Slot {
     /// The essential cases that a trial has left over keep their place in the plan.
     fn priority(&self) -> impl Ord + use<> {
         let Job { id, case } = &self.batch.jobs[0];
-        (!case.is_essential, case.is_essential.then(|| (case.is_long(), *id)))
+        (!case.is_essential, self.is_postponed, case.is_essential.then(|| (case.is_long(), *id)))
     }
 
     /// Gives back the cases. Those that have a result get it afterward.
@@ -94,10 +96,13 @@ impl Sequence {
         }
     }
 
+    pub fn has_essential_trial(&self) -> bool {
+        self.slots.iter().any(Slot::is_essential)
+    }
+
     /// The other cases wait for all essential ones, which may need further attempts.
     fn take_jobs(&self, coverage: &mut Coverage) -> Option<VecDeque<Job>> {
-        let awaits_essential = self.slots.iter().any(Slot::is_essential);
-        coverage.extent = if awaits_essential { Extent::Essential } else { self.extent };
+        coverage.extent = if self.has_essential_trial() { Extent::Essential } else { self.extent };
         let mut next = coverage.take(None);
         if next.as_ref()?.case.is_essential {
             coverage.extent = Extent::Essential;
@@ -127,8 +132,13 @@ impl Sequence {
             self.slots.push_back(Slot {
                 batch: Batch { index: self.planned, jobs },
                 stage: Stage::Waiting,
+                is_postponed: false,
             });
             self.planned += 1;
+        }
+        for slot in self.slots.iter_mut().filter(|_| coverage.has_bug) {
+            // The first case may have become a repetition since the trial was planned.
+            slot.is_postponed = coverage.repeats(&slot.batch.jobs[0].case);
         }
         self.slots.make_contiguous().compact_sort_by_key(Slot::priority);
     }

@@ -5,19 +5,14 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use seedlog_run::run::shell_word;
-use serde::Serialize;
 
 use super::error::SpecError;
 use super::stores::placeholders;
-use super::trial::RecordedTrial;
 use super::upgrade::{Upgrade, Words};
 use super::{ContainerOptions, Process, SetupJob, Spec, Test, dotenv, is_url};
-use crate::claim::Kind;
-use crate::diagnosis::Cause;
-use crate::fault::Fault;
 use crate::resume::Resume;
 use crate::secrets::{
-    self, Found, Redact, Redacted, Scanner, Secret, Secrets, Syntax, VARIABLE_PREFIX, Variables,
+    self, Found, Redact, Scanner, Secret, Secrets, Syntax, VARIABLE_PREFIX, Variables,
 };
 use crate::shell::{self, Quote, with_variables};
 
@@ -159,7 +154,7 @@ impl Test {
     #[must_use]
     pub fn spec_without_secrets(&self) -> Spec {
         let directory = &self.application_directory;
-        let table = ReplayTable { spec: self.spec.clone(), directory, notes: String::new() };
+        let table = ReplayTable { spec: self.spec.clone(), directory, notes: Vec::new() };
         self.secrets.redact(table).into_inner().spec
     }
 
@@ -314,48 +309,15 @@ impl Test {
     pub(crate) fn records_lines(&self) -> bool {
         !self.spec.plain_start && self.spec.trial.as_ref().is_none_or(|trial| trial.records_lines)
     }
-
-    /// Returns a scenario that repeats the test with these faults, for the current directory.
-    pub(crate) fn replay_file(&self, faults: &[Fault], trial: Option<RecordedTrial>) -> String {
-        // Replay files are shared, and each user consents to remote servers separately.
-        let mut spec =
-            Spec { fault: Some(faults.to_vec()), allow_remote: false, ..self.spec.clone() };
-        let directory = &self.application_directory;
-        // These say what is right. The others only choose the faults and the findings of a search.
-        spec.skip.retain(|name| [Kind::Stuck.key(), Cause::PoisonRecord.id()].contains(&&**name));
-        spec.allow_repeated_inputs = self.intent.allows_repeated_inputs
-            && faults.iter().any(|fault| fault.action.repeats_inputs());
-        // The file must also work with --kafka, and on a system without the simulated clock.
-        spec.clock = spec.clock.filter(|clock| !clock.is_simulated());
-        if trial.is_some() {
-            spec.start_time = self.start_time().as_secs().try_into().ok();
-        }
-        spec.trial = trial;
-        let table = ReplayTable { spec, directory, notes: String::new() };
-        let lines: Vec<&str> =
-            self.scenario.lines().filter(|line| !line.trim().is_empty()).collect();
-        format!("{}\n\n{}", lines.join("\n"), self.secrets.redact(table).to_toml())
-    }
 }
 
 /// The `[test]` table of a replay file.
-#[derive(Serialize)]
-struct ReplayTable<'a> {
-    #[serde(flatten)]
-    spec: Spec,
+pub(super) struct ReplayTable<'a> {
+    pub spec: Spec,
     /// The working directory of the application.
-    #[serde(skip)]
-    directory: &'a Path,
-    /// Comments that say which variables to set.
-    #[serde(skip)]
-    notes: String,
-}
-
-impl Redacted<ReplayTable<'_>> {
-    fn to_toml(&self) -> String {
-        let root = BTreeMap::from([("test", &**self)]);
-        format!("{}{}", self.notes, toml::to_string(&root).expect("a test is serializable"))
-    }
+    pub directory: &'a Path,
+    /// For each variable that replaces a secret, the comment that says what to set it to.
+    pub notes: Vec<(String, String)>,
 }
 
 impl Redact for ReplayTable<'_> {
@@ -389,10 +351,9 @@ impl Redact for ReplayTable<'_> {
                 let name = variables.entry(secret).or_insert_with(|| {
                     let name = names.next().unwrap_or_default();
                     let label = printable(&label);
-                    let _ = writeln!(
-                        self.notes,
-                        "# Set the environment variable {name} to {label} ({option})."
-                    );
+                    let note =
+                        format!("# Set the environment variable {name} to {label} ({option}).");
+                    self.notes.push((name.clone(), note));
                     name
                 });
                 format!("{{env:{name}}}")

@@ -103,6 +103,20 @@ pub enum SpecError {
     SchemaWithoutTopic,
     #[error("{}: has no [test] table; add one, or name the application after `--`", path.display())]
     NoTestTable { path: PathBuf },
+    #[error(
+        "{}: its test file {} is not in its directory, above it or in the current one; correct \
+         the key test-file",
+        replay.display(),
+        name.display()
+    )]
+    NoTestFile { replay: PathBuf, name: PathBuf },
+    #[error(
+        "{}: test-file names {}, which is a replay file or has no [test] table; name the file of \
+         the search",
+        replay.display(),
+        file.display()
+    )]
+    NotATestFile { replay: PathBuf, file: PathBuf },
     #[error("{}:{line}: test is an array; write it as one table, [test]", path.display())]
     TestArray { path: PathBuf, line: usize },
     #[error("jobs: expected 1 to 64")]

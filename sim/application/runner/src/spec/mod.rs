@@ -26,6 +26,7 @@ mod liveness;
 mod merge;
 mod name;
 mod options;
+mod replay;
 mod schema;
 mod skip;
 mod start_time;
@@ -154,6 +155,7 @@ pub struct Test {
     /// What earlier searches have finished.
     pub resume: Option<Resume>,
     pub(crate) has_file: bool,
+    test_file: Option<replay::TestFile>,
     /// Whether the command line has replaced the command of a replay file.
     has_other_command: bool,
     /// The scenario without `[test]`, as it is written.
@@ -408,9 +410,12 @@ impl Test {
         let mut runs_here = false;
         let mut changed = None;
         let mut scenario = setup.text.clone();
+        let mut test_file = None;
         if let Some(path) = path {
-            let text = read_scenario(path)?;
-            let file = file::parse(path, &text)?;
+            let file;
+            (file, test_file) =
+                replay::with_test_file(path, file::parse(path, &read_scenario(path)?)?)?;
+            let path = test_file.as_ref().map_or(path, |file| &file.path);
             if let Some(table) = file.spec {
                 runs_here = table.fault.is_some() && !spec.command.is_empty();
                 spec.merge(path, table);
@@ -466,6 +471,7 @@ impl Test {
             inspection: None,
             debugger: None,
             has_file: path.is_some(),
+            test_file,
             has_other_command: runs_here,
             kafka: None,
             isolation: None,

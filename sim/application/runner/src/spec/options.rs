@@ -288,8 +288,12 @@ pub struct Spec {
     #[arg(long, value_name = "CLASS", value_delimiter = ',', long_help = FAULTS_HELP)]
     #[serde(deserialize_with = "one_or_many", skip_serializing)]
     pub faults: Vec<String>,
-    /// List the distinct bugs, each with its replay file, instead of stopping at the first.
+    /// Stop at the first bug, instead of listing all that the budget allows.
     #[arg(long)]
+    #[serde(skip_serializing)]
+    pub fail_fast: bool,
+    /// Go on after the first bug, even if the test file has `fail-fast`.
+    #[arg(long, conflicts_with = "fail_fast")]
     #[serde(skip_serializing)]
     pub keep_going: bool,
     /// Leave out a kind or a class of faults, such as `pause`, `long-faults` or `operations`, a
@@ -364,6 +368,9 @@ pub struct Spec {
     #[arg(long)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub plain_start: bool,
+    /// The file from which a replay file takes the keys that it lacks.
+    #[arg(skip)]
+    pub test_file: Option<PathBuf>,
     /// The seed from which a replay derives those of its trials, instead of `seed`.
     #[arg(skip)]
     pub schedule_seed: Option<u64>,
@@ -413,8 +420,15 @@ pub struct Spec {
 
 impl Spec {
     /// Combines the options of the command line with the `[test]` table of the file at `path`.
-    pub(super) fn merge(&mut self, path: &Path, mut file: Spec) {
+    pub(super) fn merge(&mut self, path: &Path, file: Spec) {
         self.make_paths_absolute();
+        let directory = path.with_file_name(file.directory.clone().unwrap_or_default());
+        self.directory = Some(directory).filter(|directory| !directory.as_os_str().is_empty());
+        self.merge_table(file);
+    }
+
+    /// Adds the keys of a file, over which these options take precedence.
+    pub(super) fn merge_table(&mut self, mut file: Spec) {
         if self.common_format().value_options() > 0 {
             // These four exclude each other.
             file.value = None;
@@ -422,24 +436,23 @@ impl Spec {
             file.input_file = None;
             file.input_records = None;
         }
+        file.fail_fast &= !self.keep_going;
         if self.setup.is_some() {
             file.setup_jobs.clear();
         }
         if file.postgres.is_some() {
             self.postgres.take_if(|given| given.is_empty());
         }
-        let directory = path.with_file_name(file.directory.clone().unwrap_or_default());
-        self.directory = Some(directory).filter(|directory| !directory.as_os_str().is_empty());
         merge_fields!(self, file,
             replace: [
                 allow_remote, allow_repeated_inputs, budget, check, claim, clock, command,
-                containers, count, directory, event_type, exact, fault, faults, filtered, framing,
-                header, http, idempotency_header, idle, ignore_field, ignore_table, input,
+                containers, count, directory, event_type, exact, fail_fast, fault, faults, filtered,
+                framing, header, http, idempotency_header, idle, ignore_field, ignore_table, input,
                 input_command, input_file, input_http, input_records, instances, isolate, jobs,
                 keep_going, key, key_schema, liveness, no_isolation, output, plain_start, port,
                 postgres, preload, process, reruns, reset, route, s3, schedule_seed, schema,
                 scram_password, seed, send_command, setup, setup_jobs, setup_timeout, start_time,
-                tcp, template, time_step, token_field, topic, trial, upgrade, value
+                tcp, template, test_file, time_step, token_field, topic, trial, upgrade, value
             ],
             append: [
                 accept, allow_duplicates, allow_filtered, diverted, env, env_file,

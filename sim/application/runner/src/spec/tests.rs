@@ -1,7 +1,9 @@
+use std::path::Path;
+
 use super::name::name_of;
 use super::{RecordedTrial, Spec, StoreOption, Test};
 use crate::clock::ClockKind;
-use crate::fault::Class;
+use crate::fault::{Action, Class, Fault};
 use crate::process::Workspace;
 
 /// Returns the options of the smallest valid test.
@@ -430,4 +432,54 @@ fn a_mounted_secret_is_hidden() {
     std::fs::write(&path, "made-up\n").unwrap();
     let text = format!("[test]\nimage = 'a'\nvolume = '{}:/run/secrets/key'", path.display());
     assert_eq!(read(&text, Spec::default()).unwrap().redact("read made-up"), "read ***");
+}
+
+/// Writes a test file, and returns the replay file that a search with some options would write.
+fn replay_of(directory: &Path, text: &str, options: Spec) -> String {
+    let path = directory.join("seedlog.toml");
+    std::fs::write(&path, text).unwrap();
+    let fault = Fault::without_request(Action::Terminate, "true");
+    let replay = Test::new(Some(&path), options).unwrap().replay_file(&[fault], None);
+    replay.replace(path.to_str().unwrap(), "seedlog.toml")
+}
+
+const TEST_FILE: &str = "[claims]\nlost = 0\n[test]\ncommand = 'true'\ninput = 'orders'\n\
+    output = 'invoices'\ncount = 30\nenv = ['A=1', 'DB_PASSWORD=made-up-4711']\n\
+    faults = 'errors'\nskip = ['terminate', 'stuck']\n";
+
+#[test]
+fn a_replay_file_has_only_what_its_test_file_lacks() {
+    let workspace = Workspace::new(|| false).unwrap();
+    let options = Spec { count: Some(40), env: vec!["B=2".into()], ..Spec::default() };
+    let replay = replay_of(&workspace.directory, TEST_FILE, options);
+    let table = replay.parse::<toml::Table>().unwrap();
+    assert_eq!(Vec::from_iter(table.keys()), ["test"]);
+    let mut keys = Vec::from_iter(table["test"].as_table().unwrap().keys());
+    keys.sort();
+    assert_eq!(keys, ["count", "env", "fault", "test-file"]);
+    assert_eq!(table["test"]["env"], ["B=2"].map(toml::Value::from).to_vec().into());
+    assert!(!replay.contains("SEEDLOG_SECRET"), "{replay}");
+}
+
+#[test]
+fn a_moved_replay_file_follows_its_test_file_and_keeps_its_faults() {
+    let workspace = Workspace::new(|| false).unwrap();
+    let directory = workspace.directory.canonicalize().unwrap();
+    let replay = replay_of(&directory, TEST_FILE, Spec { count: Some(40), ..Spec::default() });
+    let changed = TEST_FILE.replace("'invoices'", "'bills'");
+    std::fs::write(directory.join("seedlog.toml"), changed).unwrap();
+    std::fs::create_dir(directory.join("replays")).unwrap();
+    let path = directory.join("replays/true-1.toml");
+    for key in ["", "directory = '..'\n"] {
+        std::fs::write(&path, replay.replace("[test]\n", &format!("[test]\n{key}"))).unwrap();
+        let test = Test::new(Some(&path), Spec::default()).unwrap();
+        assert_eq!(test.directory.canonicalize().unwrap(), directory);
+        assert_eq!((&*test.outputs[0], test.spec.count), ("bills", Some(40)));
+        assert_eq!(test.spec.skip, ["stuck"]);
+        assert!(test.spec.faults.is_empty() && test.spec.env.len() == 2);
+    }
+    for (name, problem) in [("gone.toml", "correct the key"), ("true-1.toml", "is a replay file")] {
+        std::fs::write(&path, replay.replace("seedlog.toml", name)).unwrap();
+        assert!(Test::new(Some(&path), Spec::default()).unwrap_err().contains(problem));
+    }
 }

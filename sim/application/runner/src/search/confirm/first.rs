@@ -1,22 +1,27 @@
 //! Prints a failure as soon as one rerun has repeated it. The reduction can take minutes.
 
-use std::sync::Mutex;
-
-use super::{Attempt, Doubtful};
+use super::{Attempt, CONFIRMING, Doubtful};
 use crate::baseline::Baseline;
+use crate::coverage::Example;
 use crate::diagnosis::{Cause, container_fact};
 use crate::fault::describe_all;
 use crate::results::Suspect;
-use crate::search::{Search, lock, thread_race};
+use crate::search::{Search, SearchError, lock, thread_race};
 
 /// The first reruns that had the failure. They are the result if no later ones have it, as after
 /// Ctrl-C.
 #[derive(Default)]
-pub struct FirstReproduction(Mutex<Option<Attempt>>);
+pub struct Reproduction {
+    pub(super) attempt: Option<Attempt>,
+    /// Whether the search goes on before it reduces the failure.
+    is_postponed: bool,
+}
 
-impl FirstReproduction {
-    pub(super) fn take(&self) -> Option<Attempt> {
-        lock(&self.0).take()
+impl Reproduction {
+    /// Returns whether it has a failure that no further trial can explain away.
+    pub fn is_conclusive(&self, baseline: &Baseline) -> bool {
+        let failure = self.attempt.as_ref().and_then(|attempt| attempt.failures.first());
+        failure.is_some_and(|failure| !may_be_dismissed(baseline, failure))
     }
 }
 
@@ -27,13 +32,36 @@ fn may_be_dismissed(baseline: &Baseline, Suspect { diagnosis, example, .. }: &Su
 }
 
 impl Search<'_> {
+    /// Reruns the round of a failure once.
+    pub(in crate::search) fn reproduce(
+        &self,
+        baseline: &Baseline,
+        suspect: &Suspect,
+    ) -> Result<Reproduction, SearchError> {
+        let Example { trial, round } = &suspect.example;
+        if may_be_dismissed(baseline, suspect) {
+            return Ok(Reproduction::default());
+        }
+        let first = &self.monitor.first_reproduction;
+        *lock(first) = Reproduction { attempt: None, is_postponed: true };
+        self.attempt_once(baseline, &trial.faults_in(*round..=*round), suspect, CONFIRMING)?;
+        Ok(Reproduction { attempt: lock(first).attempt.take(), is_postponed: false })
+    }
+
     pub(super) fn note_attempt(&self, baseline: &Baseline, suspect: &Suspect, attempt: &Attempt) {
-        let mut first = lock(&self.monitor.first_reproduction.0);
+        let Reproduction { attempt: first, is_postponed } =
+            &mut *lock(&self.monitor.first_reproduction);
         match (&mut *first, attempt.failures.first()) {
             (None, Some(failure)) => {
                 *first = Some(attempt.clone());
                 if !may_be_dismissed(baseline, failure) {
                     self.print_reproduction(suspect, failure, attempt);
+                    (self.console.line)(match is_postponed {
+                        true => "looking for further bugs; for the report now, press Ctrl-C",
+                        false => {
+                            "reducing it and counting reruns; for the report now, press Ctrl-C"
+                        }
+                    });
                 }
             }
             (Some(first), None) if first.faults == attempt.faults => {
@@ -60,6 +88,5 @@ impl Search<'_> {
         {
             (self.console.line)(&format!("cause in both trials: {}", diagnosis.explanation));
         }
-        (self.console.line)("reducing it and counting reruns; for the report now, press Ctrl-C");
     }
 }

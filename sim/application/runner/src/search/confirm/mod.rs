@@ -18,7 +18,7 @@ use std::time::Duration;
 use seedlog::message::Api;
 
 pub use self::control::{Doubtful, InputLimit};
-pub use self::first::FirstReproduction;
+pub use self::first::Reproduction;
 use self::rerun::{Planned, has_result, rounds_of};
 use super::shrink::{has_workload, shortened};
 use super::{Search, SearchError, lock};
@@ -235,9 +235,10 @@ impl Search<'_> {
         &self,
         baseline: &Baseline,
         suspect: Suspect,
+        reproduction: Reproduction,
         has_passed: &dyn Fn(&[Fault]) -> bool,
     ) -> Result<Finding, SearchError> {
-        self.monitor.first_reproduction.take();
+        *lock(&self.monitor.first_reproduction) = reproduction;
         lock(&self.monitor.last_rerun).take();
         let Example { trial, round } = &suspect.example;
         let last = trial.rounds.len().saturating_sub(1);
@@ -273,7 +274,7 @@ impl Search<'_> {
         let found_after = suspect.found_after;
         let waited = trial.idle;
         if best.failures.is_empty() {
-            best = self.monitor.first_reproduction.take().unwrap_or(best);
+            best = lock(&self.monitor.first_reproduction).attempt.take().unwrap_or(best);
         }
         if best.failures.is_empty() {
             best.failures.push(suspect);

@@ -42,7 +42,7 @@ pub fn definitions() -> Value {
 
 fn test() -> Table {
     let description = "The application, its inputs and the search. Most keys are also options of \
-        `sim test`: `--keep-going` is `keep-going = true`.";
+        `sim test`: `--fail-fast` is `fail-fast = true`.";
     Table::new("[test]", description)
         .options()
         .key("directory", string(), "The working directory of all commands, relative to the file.")
@@ -51,6 +51,12 @@ fn test() -> Table {
             list(list(string())),
             "The groups of outputs of which an input must have exactly one, such as `[[\"paid\", \
              \"declined\"]]`.",
+        )
+        .key(
+            "test-file",
+            string(),
+            "In a replay file, the test file that has the other keys. It is looked for beside the \
+             replay file, in the directories above it, and then in the current one.",
         )
         .key(
             "schedule-seed",

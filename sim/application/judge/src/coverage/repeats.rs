@@ -1,0 +1,44 @@
+//! Recognizes the cases that would only repeat a known failure, so that they run last.
+
+use super::{Coverage, Entry};
+use crate::fault::Fault;
+use crate::plan::{Case, includes};
+
+/// After this many faults of one class have failed at a site, the others are expected to fail too.
+const FAILURES_PER_CLASS: usize = 3;
+
+impl Coverage {
+    /// Lets the other cases come before those that include the faults of a failure.
+    pub fn avoid(&mut self, faults: &[Fault]) {
+        if !faults.is_empty() && !self.avoided.iter().any(|known| includes(faults, known)) {
+            self.plan.iter_mut().for_each(|plan| plan.avoid(faults));
+            self.avoided.push(faults.to_vec());
+        }
+    }
+
+    /// Returns whether a case includes the faults of a known failure, or its main fault is like
+    /// those that have failed at the same site.
+    pub fn repeats(&self, case: &Case) -> bool {
+        let is_like_failures = || {
+            let fault = case.main_fault();
+            let failed = self.failed.iter().filter(|other| other.has_same_site(fault));
+            let of_class = failed.filter(|other| other.action.class() == fault.action.class());
+            let is_same_kind = |it: &Fault| it.action == fault.action && it.when == fault.when;
+            of_class.clone().any(is_same_kind)
+                || (!fault.request.is_none() && of_class.count() >= FAILURES_PER_CLASS)
+        };
+        self.avoided.iter().any(|failure| includes(&case.faults, failure))
+            || (self.has_bug && is_like_failures())
+    }
+
+    /// Returns whether an entry runs before the optional ones. A pass needs every essential case,
+    /// so those that repeat a failure wait only once a pass is impossible.
+    pub(super) fn is_urgent(&self, entry: &Entry) -> bool {
+        entry.case.is_essential && !(self.has_bug && self.repeats(&entry.case))
+    }
+
+    /// Returns whether any case still has to run before the optional ones.
+    pub fn has_urgent_case(&self) -> bool {
+        self.entries.iter().any(|entry| entry.needs_run() && self.is_urgent(entry))
+    }
+}
