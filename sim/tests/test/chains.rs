@@ -98,3 +98,22 @@ fn a_default_search_lists_each_of_four_bugs_once() {
     assert_eq!(causes, expected, "{}", all["text"]);
     assert!(all["text"].as_str().is_some_and(|text| text.starts_with("violated: 4 bugs\n  1. ")));
 }
+
+#[test]
+#[ignore = "slow"]
+fn thousands_of_bad_records_show_a_leak_and_an_exhausted_pool() {
+    let Some(directory) = &project("flood", "") else { return };
+    fs::write(directory.join("service.py"), include_str!("leaks.py")).expect("it is writable");
+    let search = |leak: &str| {
+        let options = ["--faults", "bad-records", "--budget", "essential", "--env", leak];
+        report(directory, &[&["test.toml"], &options[..]].concat())
+    };
+    let text = |result: &serde_json::Value| result["text"].as_str().unwrap_or_default().to_owned();
+    let correct = search("LEAK=nothing");
+    assert!(correct["verdict"] == "held" && !text(&correct).contains("grew:"), "{correct}");
+    let leaks = search("LEAK=files");
+    assert!(leaks["verdict"] == "held" && text(&leaks).contains("open files once"), "{leaks}");
+    let hangs = search("LEAK=permits");
+    let count = hangs["faults"][0]["attempts"].as_u64();
+    assert!(hangs["verdict"] == "violated" && count >= Some(1_000), "{hangs}");
+}

@@ -29,7 +29,7 @@ pub struct StoreKind {
     pub default_port: u16,
     pub words: Words,
     pub idioms: Idioms,
-    /// The first entry of a kind is the one that a test injects.
+    /// The first entry of a kind is the one that a test injects, unless a fault names another.
     pub errors: &'static [ErrorCode],
     /// Noun phrases, such as `a crash of MySQL`.
     pub not_tested: &'static [&'static str],

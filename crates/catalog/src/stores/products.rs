@@ -1,4 +1,8 @@
 //! The names, the idioms and the errors of each store.
+//!
+//! The errors are those that can pass by themselves. Their sources are `errcodes.txt` of
+//! PostgreSQL, `perror` of MySQL, the retryable writes specification of MongoDB's drivers,
+//! `server.c` of Redis, and the list of error codes in the reference of S3.
 
 use super::{ErrorCode, ErrorKind, Idioms, Site, StoreKind, Words};
 
@@ -48,12 +52,24 @@ pub static POSTGRES: StoreKind = StoreKind {
             kind: ErrorKind::Conflict,
             code: "40P01",
             description: "a deadlock",
-            sites: &[],
+            sites: &[Site::LockingRead, Site::Write, Site::TransactionWrite],
         },
         ErrorCode {
             kind: ErrorKind::ReadOnly,
             code: "25006",
             description: "a read-only error",
+            sites: &[Site::LockingRead, Site::Write, Site::TransactionWrite],
+        },
+        ErrorCode {
+            kind: ErrorKind::ReadOnly,
+            code: "53100",
+            description: "a full disk",
+            sites: &[Site::LockingRead, Site::Write, Site::TransactionWrite],
+        },
+        ErrorCode {
+            kind: ErrorKind::ReadOnly,
+            code: "53200",
+            description: "an out-of-memory error",
             sites: &[Site::LockingRead, Site::Write, Site::TransactionWrite],
         },
         ErrorCode {
@@ -95,9 +111,21 @@ pub static MYSQL: StoreKind = StoreKind {
             sites: &[Site::LockingRead, Site::Write, Site::TransactionWrite],
         },
         ErrorCode {
+            kind: ErrorKind::LockTimeout,
+            code: "1317",
+            description: "an interruption of its statement",
+            sites: &[Site::LockingRead, Site::Write, Site::TransactionWrite],
+        },
+        ErrorCode {
             kind: ErrorKind::ReadOnly,
             code: "1290",
             description: "a read-only error",
+            sites: &[Site::LockingRead, Site::Write, Site::TransactionWrite, Site::Commit],
+        },
+        ErrorCode {
+            kind: ErrorKind::ReadOnly,
+            code: "1836",
+            description: "the error of a server in read-only mode",
             sites: &[Site::LockingRead, Site::Write, Site::TransactionWrite, Site::Commit],
         },
         ErrorCode {
@@ -147,6 +175,18 @@ pub static MONGODB: StoreKind = StoreKind {
             kind: ErrorKind::PrimaryReplaced,
             code: "11602",
             description: "an interruption by a change of the primary",
+            sites: &[Site::Read, Site::Write, Site::TransactionWrite, Site::Commit],
+        },
+        ErrorCode {
+            kind: ErrorKind::PrimaryReplaced,
+            code: "189",
+            description: "a PrimarySteppedDown error",
+            sites: &[Site::Read, Site::Write, Site::TransactionWrite, Site::Commit],
+        },
+        ErrorCode {
+            kind: ErrorKind::PrimaryReplaced,
+            code: "91",
+            description: "a ShutdownInProgress error",
             sites: &[Site::Read, Site::Write, Site::TransactionWrite, Site::Commit],
         },
         ErrorCode {
@@ -208,9 +248,33 @@ pub static REDIS: StoreKind = StoreKind {
             sites: &[Site::Write],
         },
         ErrorCode {
+            kind: ErrorKind::ReadOnly,
+            code: "MISCONF",
+            description: "the error of a server that cannot save its data",
+            sites: &[Site::Write],
+        },
+        ErrorCode {
+            kind: ErrorKind::ReadOnly,
+            code: "NOREPLICAS",
+            description: "the error of a server without enough replicas",
+            sites: &[Site::Write],
+        },
+        ErrorCode {
             kind: ErrorKind::PrimaryReplaced,
             code: "LOADING",
             description: "the error of a server that is still loading",
+            sites: &[Site::Read, Site::Write],
+        },
+        ErrorCode {
+            kind: ErrorKind::PrimaryReplaced,
+            code: "BUSY",
+            description: "the error of a server that is busy with a script",
+            sites: &[Site::Read, Site::Write],
+        },
+        ErrorCode {
+            kind: ErrorKind::PrimaryReplaced,
+            code: "MASTERDOWN",
+            description: "the error of a replica without its primary",
             sites: &[Site::Read, Site::Write],
         },
         ErrorCode {

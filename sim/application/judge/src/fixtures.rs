@@ -89,6 +89,7 @@ impl Builder {
         let settled = self.history.inputs().len();
         let round = Round {
             first_late_input: None,
+            resources: Vec::new(),
             fired: job.case.faults.clone(),
             job,
             started_at: Instant::ZERO,

@@ -11,12 +11,14 @@ use crate::baseline::Baseline;
 use crate::fault::Action;
 use crate::history::{Commit, CommitIndex, History, describe_duration};
 use crate::tokens::token;
-use crate::trial::Finished;
+use crate::trial::{Finished, Round};
 use crate::verdict::{Delivery, Judgment};
 
 /// How long after a fault a service may still give up on inputs. The circuit breakers of
 /// Resilience4j, Polly and gobreaker stay open for at most a minute by default.
 pub const MAX_FAILING_TIME: Duration = Duration::from_mins(5);
+/// A smaller increase of threads or descriptors may only fill a pool.
+const MIN_GROWTH: usize = 100;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
@@ -24,6 +26,7 @@ pub enum SymptomKind {
     /// An instance ended with an uncaught error, at this place or with this text.
     Crashed(String),
     Failing,
+    Grew,
     Rewound,
     Unfetched,
 }
@@ -136,11 +139,29 @@ fn commit_without_fetch(history: &History) -> Option<(Instant, String)> {
     })
 }
 
+/// Finds an instance that has many more threads or descriptors after a round than before it.
+fn growth(round: &Round) -> Option<(Instant, String)> {
+    let [before, .., after] = &round.resources[..] else { return None };
+    before.iter().find_map(|(instance, before)| {
+        let after = after.get(instance)?;
+        let counts = [
+            ("threads", before.threads, after.threads),
+            ("connections", before.connections, after.connections),
+            ("open files", before.files, after.files),
+        ];
+        let (name, from, to) =
+            counts.into_iter().find(|(_, from, to)| *to >= from + MIN_GROWTH.max(*from))?;
+        let text = format!("{instance} had {to} {name} once it had caught up, and {from} before");
+        Some((round.started_at, text))
+    })
+}
+
 /// Returns the first symptom of each kind. Crashes need the log, which the judge does not read.
 pub fn symptoms(trial: &Finished, lasting_failure: Option<&LastingFailure>) -> Vec<Symptom> {
     let failing = lasting_failure.map(|it| (trial.rounds[it.round].started_at, it.to_string()));
     let all = [
         (SymptomKind::Failing, failing),
+        (SymptomKind::Grew, trial.rounds.iter().find_map(growth)),
         (SymptomKind::Rewound, rewind(&trial.history)),
         (SymptomKind::Unfetched, commit_without_fetch(&trial.history)),
     ];
@@ -153,6 +174,25 @@ pub fn symptoms(trial: &Finished, lasting_failure: Option<&LastingFailure>) -> V
 mod tests {
     use super::*;
     use crate::fixtures::Builder;
+    use crate::plan::{Case, Position};
+    use crate::trial::{Job, Resources};
+
+    #[test]
+    fn only_a_large_increase_in_one_instance_is_a_symptom() {
+        let growth_of = |before, after, instance: &str| {
+            let job = Job { id: 0, case: Case::new(Vec::new(), Position::Middle, true) };
+            let mut round = Builder::new().finish(job).rounds.remove(0);
+            let with = |threads| Resources { threads, ..Resources::default() };
+            round.resources.push([("app#1".into(), with(before))].into());
+            round.resources.push([(instance.into(), with(after))].into());
+            growth(&round).map(|(_, text)| text)
+        };
+        assert!(growth_of(9, 1_509, "app#1").unwrap().contains("had 1509 threads"));
+        for (before, after, instance) in [(9, 99, "app#1"), (300, 500, "app#1"), (9, 900, "app#2")]
+        {
+            assert_eq!(growth_of(before, after, instance), None);
+        }
+    }
 
     #[test]
     fn a_commit_is_a_symptom_only_if_it_passes_an_input_that_was_not_fetched() {

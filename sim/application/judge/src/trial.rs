@@ -55,6 +55,19 @@ pub struct Round {
     /// The first of the inputs that were written minutes later, because the last ones had failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_late_input: Option<usize>,
+    /// What each instance had open before the faults, and once it had caught up. Only rounds with
+    /// many failures have these.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub resources: Vec<BTreeMap<String, Resources>>,
+}
+
+/// What all processes of an instance have open.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
+pub struct Resources {
+    pub threads: usize,
+    pub connections: usize,
+    /// The descriptors that are not sockets.
+    pub files: usize,
 }
 
 impl Round {

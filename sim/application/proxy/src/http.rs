@@ -327,6 +327,7 @@ fn encode_response(response: &StubResponse, method: &str, keep_alive: bool) -> V
 fn reason(status: u16) -> &'static str {
     match status {
         400 => "Bad Request",
+        408 => "Request Timeout",
         413 => "Content Too Large",
         429 => "Too Many Requests",
         500 => "Internal Server Error",

@@ -64,8 +64,9 @@ pub trait Session: Send {
         None
     }
 
-    /// Returns the SQLSTATE for the request that has just got `Fail`, unless it is 40001.
-    fn sql_state(&self) -> Option<&str> {
+    /// Returns the store's code for the request that has just got `Fail`, unless it is the first
+    /// of its kind.
+    fn error_code(&self) -> Option<&str> {
         None
     }
 
@@ -114,7 +115,7 @@ pub trait Session: Send {
 pub enum Decision {
     Forward,
     /// The request has no effect. HTTP responds with this status, PostgreSQL with
-    /// [`Session::sql_state`], and TCP closes the connection.
+    /// [`Session::error_code`], and TCP closes the connection.
     Fail(u16),
     /// The request has no effect, and the connection is closed.
     Close,

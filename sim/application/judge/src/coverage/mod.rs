@@ -657,9 +657,12 @@ impl Coverage {
         let Some(plan) = &mut self.plan else { return };
         for (index, round) in trial.rounds.iter().enumerate() {
             let entry = self.entries.get(round.job.id);
-            if entry.is_some_and(|entry| entry.has_passed() && !entry.is_chain)
-                && let Some(recovery) = recovery_in(baseline, trial, index)
-            {
+            if !entry.is_some_and(|entry| entry.has_passed() && !entry.is_chain) {
+                continue;
+            }
+            let flood = plan.flood_after(baseline, round);
+            self.entries.extend(flood.map(|case| Entry::new(case, false)));
+            if let Some(recovery) = recovery_in(baseline, trial, index) {
                 for mut case in plan.add_recovery(&recovery) {
                     case.is_essential &= round.job.case.is_essential;
                     self.entries.push(Entry { is_at_recovery: true, ..Entry::new(case, false) });

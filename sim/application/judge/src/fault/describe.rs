@@ -30,8 +30,10 @@ impl Fault {
 
     /// Names the error that it injects into a call, in the words of the store.
     fn error_description(&self) -> Option<&'static str> {
-        let kind = self.parse().ok()?.error_kind()?;
-        Some(self.call.as_ref()?.product()?.error_of_kind(kind)?.description)
+        let parsed = self.parse().ok()?;
+        let Some(product) = self.call.as_ref()?.product() else { return parsed.code };
+        let chosen = parsed.code.and_then(|code| product.error_with_code(code));
+        Some(chosen.or(product.error_of_kind(parsed.error_kind()?))?.description)
     }
 
     fn describe_registry(&self) -> String {

@@ -27,7 +27,7 @@ pub use self::call::{CallPoint, OtherHandler};
 pub use self::class::Class;
 pub use self::defect::{Defect, MAX_PADDED_BYTES};
 pub use self::describe::describe_all;
-pub use self::errors::{REPLICATION_ERRORS, retriable_errors};
+pub use self::errors::{ITEM_ERRORS, REPLICATION_ERRORS, retriable_errors, temporary_statuses};
 pub use self::load::Workload;
 pub use self::model::{
     CallKind, Effect, Extent, Failure, KafkaFailure, OVERTAKEN_ERROR, ParsedFault, Trigger,
@@ -110,7 +110,8 @@ pub struct Fault {
     /// Whether no input follows until the application has recovered.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub last: bool,
-    /// The number of requests that a repeated error, a partial failure or a race hits.
+    /// The number of requests that a repeated error, a partial failure or a race hits, or the number
+    /// of malformed records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempts: Option<u64>,
     /// How long it lasts, or the time between SIGTERM and SIGKILL.
@@ -146,7 +147,7 @@ pub struct Fault {
     /// Whether the next step of an entity may go to another partition while a handler is delayed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overlaps_steps: bool,
-    /// The retriable error that Kafka returns, such as NOT_COORDINATOR.
+    /// The error that Kafka, a store or a bulk request returns, such as NOT_COORDINATOR or 40P01.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     /// How late `hold` makes one message, or `slow` each response.
@@ -331,6 +332,10 @@ impl Fault {
     /// Returns the time between SIGTERM and SIGKILL, unless it is that of the supervisor.
     pub fn grace(&self) -> Option<Duration> {
         self.seconds.map(Duration::from_secs).or(self.request.is_none().then_some(DEPLOY_GRACE))
+    }
+
+    pub fn is_flood(&self) -> bool {
+        self.action == Action::MalformedRecord && self.attempts.is_some()
     }
 
     /// Returns whether it lasts a minute or more.

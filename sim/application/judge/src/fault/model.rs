@@ -13,6 +13,8 @@ pub struct ParsedFault {
     pub process: String,
     pub trigger: Trigger,
     pub effect: Effect,
+    /// The error of a store or of a bulk request, if it is not the default of its kind.
+    pub code: Option<&'static str>,
     /// It waits until its round has this many inputs, and until the fault before it has fired.
     pub after_inputs: usize,
     /// Whether no further input arrives until the application has recovered.

@@ -48,10 +48,13 @@ pub enum InvalidFault {
     Other,
     #[error("test.fault: millis must be 1 to 600000 for hold, and 1 to 10000 for slow")]
     Millis,
-    #[error("test.fault: error applies only to retriable-error and outage at a request to Kafka")]
+    #[error(
+        "test.fault: error applies only to retriable-error and outage at a request to Kafka, and \
+         to an error of a store or of a bulk request"
+    )]
     UnusedError,
-    #[error("test.fault: Kafka does not return {name:?} at that moment; set error to {known}")]
-    UnknownError { name: String, known: String },
+    #[error("test.fault: {server} does not return {name:?} at that moment; set error to {known}")]
+    UnknownError { server: String, name: String, known: String },
     #[error("test.fault: lag needs a topic")]
     Topic,
     #[error("test.fault: {key} must be {min} to {max}")]
@@ -87,6 +90,7 @@ impl Fault {
             process: self.process.clone(),
             trigger,
             effect: effect.ok_or(invalid)?,
+            code: self.chosen_code()?,
             after_inputs: self.after_inputs,
             is_last: self.last,
             after_calls: self.call.as_ref().and(self.after_requests).unwrap_or(0),
@@ -135,7 +139,9 @@ impl Fault {
     }
 
     fn chosen_error(&self) -> Result<Option<ErrorCode>, InvalidFault> {
-        let Some(name) = &self.error else { return Ok(None) };
+        let Some(name) = self.error.as_ref().filter(|_| self.call.is_none()) else {
+            return Ok(None);
+        };
         let api = self.request.api().filter(|_| matches!(self.action, RetriableError | Outage));
         let errors = api.map(|api| retriable_errors(api, self.when)).unwrap_or_default();
         if let Some(error) = errors.iter().find(|error| error.name().eq_ignore_ascii_case(name)) {
@@ -144,7 +150,21 @@ impl Fault {
             return Err(InvalidFault::UnusedError);
         }
         let known = Vec::from_iter(errors.iter().map(|error| error.name())).join(" or ");
-        Err(InvalidFault::UnknownError { name: name.clone(), known })
+        Err(InvalidFault::UnknownError { server: "Kafka".into(), name: name.clone(), known })
+    }
+
+    fn chosen_code(&self) -> Result<Option<&'static str>, InvalidFault> {
+        let Some((name, point)) = self.error.as_ref().zip(self.call.as_ref()) else {
+            return Ok(None);
+        };
+        let codes = self.call_errors();
+        if let Some(code) = codes.iter().find(|code| code.eq_ignore_ascii_case(name)) {
+            return Ok(Some(code));
+        } else if codes.is_empty() {
+            return Err(InvalidFault::UnusedError);
+        }
+        let server = point.dependency.clone();
+        Err(InvalidFault::UnknownError { server, name: name.clone(), known: codes.join(" or ") })
     }
 
     fn slow(&self) -> Option<Effect> {
@@ -293,7 +313,7 @@ impl Fault {
             .then(|| Effect::Fail(Failure::Store(error), self.extent()))
     }
 
-    fn effect_at_call(&self, kind: CallKind) -> Option<Effect> {
+    pub(super) fn effect_at_call(&self, kind: CallKind) -> Option<Effect> {
         let is_before = match self.when {
             When::Before => true,
             When::After => false,

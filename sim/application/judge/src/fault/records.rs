@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
+use seedlog_catalog::text::counted;
+
 use super::{Action, Defect, Fault, InvalidFault};
+
+pub const MALFORMED: &[Defect] = &[Defect::Truncated, Defect::Undecodable, Defect::NoFields];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordFault {
@@ -12,6 +16,8 @@ pub enum RecordFault {
     CommittedTransactions,
     /// Each input topic gets one record with each of these defects.
     BadRecords(&'static [Defect]),
+    /// This many malformed records come in a row.
+    Flood(usize),
     /// The application has this time to find the new partition.
     AddPartitions(Duration),
     ExpireOffsets,
@@ -34,7 +40,10 @@ impl RecordFault {
             Action::Compression => RecordFault::Compression,
             Action::EmptyHeader => RecordFault::EmptyHeader,
             Action::CommittedTransactions => RecordFault::CommittedTransactions,
-            Action::MalformedRecord => RecordFault::BadRecords(&[Truncated, Undecodable, NoFields]),
+            Action::MalformedRecord if let Some(count) = fault.attempts => {
+                RecordFault::Flood(count.try_into().unwrap_or(usize::MAX))
+            }
+            Action::MalformedRecord => RecordFault::BadRecords(MALFORMED),
             Action::EmptyRecord => RecordFault::BadRecords(&[Empty]),
             Action::NullRecord => RecordFault::BadRecords(&[NullValue, NullKey, NullHeader]),
             Action::LargeRecord => RecordFault::BadRecords(&[Large]),
@@ -71,6 +80,9 @@ pub(super) fn describe(fault: &Fault, name: &str) -> String {
         }
         Action::ElectionInBacklog => {
             return format!("inputs arrived and their leaders moved while {name} was down");
+        }
+        Action::MalformedRecord if let Some(count) = fault.attempts => {
+            return format!("{name} got {} in a row", counted(count, "malformed record"));
         }
         Action::LargeBatches => "inputs in large batches",
         Action::SmallBatches => "each input in a batch of its own",

@@ -114,8 +114,8 @@ actions! {
          200.",
         "With the key `attempts`, that happens repeatedly.";
     HttpError: Errors, Properties::new(Impact::None),
-        "One HTTP call gets the status 500, 503, 429 or 504.",
-        "It takes effect only with 504.";
+        "One HTTP call gets the status 408, 429, 500, 502, 503 or 504.",
+        "With 500, 502 and 504, it may have taken effect.";
     Disconnect: Errors, Properties::new(Impact::None),
         "The connection to a database or an API closes before a call takes effect.";
     SlowResponse: Errors, Properties::new(Impact::None).seconds(OUTAGE_SECONDS),
@@ -186,7 +186,9 @@ actions! {
     CommittedTransactions: Load, Properties::new(Impact::None),
         "Inputs are written in transactions, whose markers leave gaps in the offsets.";
     MalformedRecord: BadRecords, Properties::new(Impact::None),
-        "Records have a value that is cut in half, one that is not UTF-8, and `{}`.";
+        "Records have a value that is cut in half, one that is not UTF-8, and `{}`.",
+        "If the application gets past them quickly, it also gets up to 4,000 in a row. The key \
+         `attempts` sets that number.";
     EmptyRecord: BadRecords, Properties::new(Impact::None),
         "A record has an empty value.";
     NullRecord: BadRecords, Properties::new(Impact::None),

@@ -197,6 +197,8 @@ impl Planner<'_> {
         let mut fault = Fault { request, status, ..group.fault(action, when) };
         if template.is_repeated {
             fault.attempts = Some(ATTEMPTS);
+            // The single fault has the first error, and many clients retry only that one.
+            fault.error = fault.call_errors().into_iter().skip(1).next_back().map(Into::into);
         } else if action == Pause {
             fault.seconds = self.pause_beyond_locks(group);
         } else if action == ReadOnly && !group.calls[0].can_fail_with(ErrorKind::Conflict) {

@@ -1,9 +1,17 @@
 //! Derives the cases that change the records of the input, or its topics and offsets.
 
-use super::{Case, Planner, Position};
+use std::ops::Range;
+use std::time::Duration;
+
+use seedlog::rng::Rng;
+
+use super::{Case, Plan, Planner, Position};
 use crate::baseline::Baseline;
 use crate::fault::Action::{self, *};
+use crate::fault::records::MALFORMED;
 use crate::fault::{Defect, Effect, Fault, RecordFault};
+use crate::number;
+use crate::trial::Round;
 
 /// Each has an essential case. The most frequent come first.
 const ACTIONS: [Action; 11] = [
@@ -21,6 +29,11 @@ const ACTIONS: [Action; 11] = [
 ];
 /// These also meet a restart, after which an instance begins next to a bad record or in a gap.
 const BEFORE_RESTART: [Action; 3] = [MalformedRecord, CompactedInput, AbortedTransactions];
+/// The sizes of a flood exceed the usual limits of 1,000 and 1,024 for a pool or for descriptors.
+const FLOOD_SIZES: Range<u64> = 1_500..4_000;
+const MIN_FLOOD: u64 = 100;
+/// The good inputs wait behind a flood, and ten minutes of that would count as a stall.
+const MAX_FLOOD_TIME: Duration = Duration::from_mins(8);
 
 /// Why a fault cannot apply to an application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -51,6 +64,7 @@ impl Obstacle {
             return Some(Obstacle::NoTopic);
         }
         match fault {
+            RecordFault::Flood(_) => Obstacle::find(baseline, RecordFault::BadRecords(MALFORMED)),
             RecordFault::AddPartitions(_)
             | RecordFault::AbortedTransactions
             | RecordFault::SkewedKeys
@@ -107,6 +121,28 @@ impl Obstacle {
             | RecordFault::AbortedTransactions
             | RecordFault::RepeatedInput => None,
         }
+    }
+}
+
+impl Plan {
+    /// Returns a flood of malformed records, if a round has shown that a few cost little time. What
+    /// each of them leaks or leaves behind shows only in such numbers.
+    pub fn flood_after(&self, baseline: &Baseline, round: &Round) -> Option<Case> {
+        let [fault @ Fault { action: MalformedRecord, attempts: None, .. }] =
+            &round.job.case.faults[..]
+        else {
+            return None;
+        };
+        let time_for_each = round.recovery?.as_micros() / u128::from(number(MALFORMED.len()));
+        let most = u64::try_from(MAX_FLOOD_TIME.as_micros() / time_for_each.max(1)).ok()?;
+        let mut rng = Rng::from_number(self.scope.seed);
+        let count = most.min(FLOOD_SIZES.start + rng.below(FLOOD_SIZES.end - FLOOD_SIZES.start));
+        let flood = Fault { attempts: Some(count), ..fault.clone() };
+        let is_essential = round.job.case.is_essential && !baseline.has_slow_start();
+        let is_possible = baseline.history.clock.is_simulated()
+            && Obstacle::find(baseline, RecordFault::Flood(0)).is_none();
+        (is_possible && count >= MIN_FLOOD)
+            .then(|| Case::new(vec![flood], Position::Middle, is_essential))
     }
 }
 

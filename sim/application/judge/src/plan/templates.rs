@@ -74,6 +74,8 @@ pub const AT_EFFECT: &[Template] = &[
     optional(Terminate, After),
     optional(Outage, Before).status(500),
     optional(Outage, Before).status(429),
+    optional(HttpError, Before).status(408),
+    optional(HttpError, After).status(502),
 ];
 pub const AT_READ: &[Template] = &[
     essential(Disconnect, Before),

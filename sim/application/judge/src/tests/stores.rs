@@ -1,5 +1,6 @@
 //! The errors, the expiry and the crash of a store: their faults and causes.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use crate::baseline::Baseline;
 use crate::call::{Call, CallError, ErrorKind, Failure, Replication};
 use crate::claim::Kind;
 use crate::diagnosis::Cause::*;
-use crate::fault::{Action, Fault};
+use crate::fault::{Action, Fault, ITEM_ERRORS, Target, When, describe_all, temporary_statuses};
 use crate::fixtures::Sent::Written;
 use crate::fixtures::*;
 use crate::history::EventKind;
@@ -175,4 +176,37 @@ fn a_change_is_not_lost_while_it_waits_in_its_slot() {
     assert_eq!(lost(&app), 2);
     app.restart_stream();
     assert_eq!(lost(&app), 4);
+}
+
+#[test]
+fn chains_draw_every_error_that_is_possible_at_a_call() {
+    let drawn = |baseline: &Baseline| {
+        let mut plan = Plan::new(baseline, &plan_scope());
+        let faults = (0..3_000).filter_map(|_| plan.chain(false)).flat_map(|case| case.faults);
+        Vec::from_iter(faults.filter(|fault| fault.call.is_some()))
+    };
+    let names = |faults: &[Fault]| {
+        assert!(faults.iter().all(|fault| fault.parse().is_ok()));
+        Vec::from_iter(BTreeSet::from_iter(faults.iter().filter_map(|fault| fault.error.clone())))
+    };
+    let at_store = drawn(&payer());
+    assert_eq!(names(&at_store), ["40P01", "53100", "53200"]);
+    let mut commits = at_store.iter().filter(|fault| fault.request == Target::SqlCommit);
+    assert!(commits.all(|fault| fault.error.is_none()));
+
+    let bulk = caller_with("POST /_bulk", |call| call.has_failure_response = true);
+    let at_api = drawn(&bulk);
+    assert_eq!(names(&at_api).len(), ITEM_ERRORS.len() - 1);
+    let statuses = BTreeSet::from_iter(at_api.iter().filter_map(|fault| fault.status));
+    assert_eq!(Vec::from_iter(statuses), temporary_statuses(When::Before));
+    assert_eq!(names(&essential(&bulk, Action::PartialFailure)), ["unavailable_shards_exception"]);
+}
+
+#[test]
+fn an_error_that_a_store_does_not_return_is_refused() {
+    let refusal = essential(&payer(), Action::ReadOnly).remove(0);
+    let with = |error: &str| Fault { error: Some(error.into()), ..refusal.clone() };
+    assert!(describe_all(&[with("53100")]).contains("a full disk"));
+    let message = with("23505").parse().unwrap_err().to_string();
+    assert!(message.ends_with("set error to 25006 or 53100 or 53200"), "{message}");
 }

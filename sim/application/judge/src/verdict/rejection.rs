@@ -29,7 +29,7 @@ pub fn wrongly_rejected_by<'h>(
 }
 
 fn is_temporary(error: &CallError) -> bool {
-    matches!(error, CallError::Disconnected | CallError::Status(429 | 500..))
+    matches!(error, CallError::Disconnected | CallError::Status(408 | 429 | 500..))
         || error
             .kind()
             .is_some_and(|kind| !matches!(kind, ErrorKind::DuplicateKey | ErrorKind::PartialBulk))

@@ -207,7 +207,7 @@ impl<'a> Connection<'a> {
                 None => self.forward(message, portals),
             },
             Decision::Fail(_) => {
-                let code = self.session.sql_state().unwrap_or(SERIALIZATION_FAILURE);
+                let code = self.session.error_code().unwrap_or(SERIALIZATION_FAILURE);
                 self.fail(&injected(code, verb), portals, commits, syncs)
             }
             Decision::Close => return Err(ErrorKind::ConnectionAborted.into()),

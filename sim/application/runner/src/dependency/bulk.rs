@@ -6,6 +6,8 @@ use std::ops::Range;
 use seedlog_proxy::{Header, StubResponse};
 use serde_json::{Map, Value, json};
 
+use crate::fault::ITEM_ERRORS;
+
 /// The status of an item that creates a document which exists.
 pub const CONFLICT: u64 = 409;
 /// The status of an item for which the queue of a node has no room.
@@ -88,13 +90,19 @@ pub struct Documents {
 }
 
 impl Documents {
-    /// Applies all items but the rejected ones.
-    pub fn respond(&mut self, items: &[Item], rejected: &Range<usize>) -> StubResponse {
+    /// Applies all items but the rejected ones, which get the error with some name.
+    pub fn respond(
+        &mut self,
+        items: &[Item],
+        rejected: &Range<usize>,
+        error: Option<&str>,
+    ) -> StubResponse {
+        let error = ITEM_ERRORS.iter().find(|it| Some(it.name) == error).unwrap_or(&ITEM_ERRORS[0]);
         let mut results = Vec::new();
         for (position, item) in items.iter().enumerate() {
             self.operations += 1;
             let mut result = if rejected.contains(&position) {
-                failure(REJECTED, "es_rejected_execution_exception", "the write queue is full")
+                failure(error.status.into(), error.name, error.reason)
             } else {
                 self.apply(item)
             };
@@ -155,7 +163,7 @@ mod tests {
             r#"((\{"(index|create|delete|x)":(1|\{\}|\{"_id":(1|null|"é")\})\}|\[)\n){0,4}"#;
         proptest!(config, |(body in lines)| {
             if let Some(items) = parse("/_bulk", body.as_bytes()) {
-                let errors = errors(&Documents::default().respond(&items, &(0..1)).body);
+                let errors = errors(&Documents::default().respond(&items, &(0..1), None).body);
                 prop_assert_eq!(errors.len(), items.len());
                 prop_assert_eq!(errors[0], Some(REJECTED));
             }

@@ -21,8 +21,8 @@ pub enum ProxyAction {
     Deliver,
     /// An HTTP status.
     Fail(u16),
-    /// An error of a store, or the failure response of a route.
-    FailStore(ErrorKind),
+    /// An error of a store, or the failure response of a route. It may name a code.
+    FailStore(ErrorKind, Option<&'static str>),
     Close,
     /// Its instance has died while it was held.
     Discard,
@@ -198,7 +198,9 @@ impl Rules {
         }
         match rule.fault.effect.failure() {
             Some(Failure::Status(status)) => ProxyAction::Fail(status),
-            Some(failure) => failure.kind().map_or(ProxyAction::Close, ProxyAction::FailStore),
+            Some(failure) => failure
+                .kind()
+                .map_or(ProxyAction::Close, |kind| ProxyAction::FailStore(kind, rule.fault.code)),
             None if let Effect::Slow { latency, .. } = rule.fault.effect => {
                 let is_slow =
                     |rules: &mut BTreeMap<String, Rule>| rules[&name].on_release.is_none();
@@ -265,7 +267,7 @@ mod tests {
         let rules = Rules::default();
         rules.add("a", &fault(Action::ReadOnly, CallPoint::of(&insert)));
         let actions = [&update, &insert, &read, &update, &locking].map(|call| apply(&rules, call));
-        let refused = FailStore(ErrorKind::ReadOnly);
+        let refused = FailStore(ErrorKind::ReadOnly, None);
         assert_eq!(actions, [Deliver, refused, Deliver, refused, refused]);
         assert!(!rules.refuses_connections(&"app#1".into(), POSTGRES.name));
         rules.end(None, Deliver);
@@ -323,7 +325,7 @@ mod tests {
         let rules = Rules::default();
         rules.add("a", &Fault { attempts: Some(2), after_requests: Some(1), ..fault });
         let actions = [&first, &first, &read, &retry, &retry].map(|call| apply(&rules, call));
-        let conflict = FailStore(ErrorKind::Conflict);
+        let conflict = FailStore(ErrorKind::Conflict, None);
         assert_eq!(actions, [Deliver, conflict, Deliver, conflict, Deliver]);
         assert_eq!(rules.take_firings().len(), 1);
     }

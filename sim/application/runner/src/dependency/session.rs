@@ -94,6 +94,8 @@ struct Exchange {
     items: Vec<bulk::Item>,
     /// The error that it gets instead of its effect.
     error: Option<ErrorKind>,
+    /// The code of that error, if a fault has chosen one.
+    code: Option<&'static str>,
     http_response: Option<StubResponse>,
     /// What it gets although it has taken effect.
     replacement_status: Option<u16>,
@@ -203,9 +205,9 @@ impl Connection {
             rejected = if is_partial { position..position + 1 } else { all };
             self.fail_alone(rejected.clone(), &CallError::FailureResponse);
         }
-        let Exchange { items, error, http_response, .. } = &mut self.exchange;
+        let Exchange { items, error, code, http_response, .. } = &mut self.exchange;
         if http_response.is_none() && !items.is_empty() && (classifier.is_stub || error.is_some()) {
-            *http_response = Some(lock(&classifier.documents).respond(items, &rejected));
+            *http_response = Some(lock(&classifier.documents).respond(items, &rejected, *code));
         }
     }
 
@@ -233,7 +235,7 @@ impl Connection {
                 self.exchange.replacement_status = Some(status);
                 self.fail(&CallError::Status(status));
             }
-            ProxyAction::FailStore(kind) => {
+            ProxyAction::FailStore(kind, _) => {
                 let Some(code) = self.code_of(kind) else { return false };
                 self.exchange.replacement_error = Some(kind);
                 self.fail(&CallError::Store { code: code.into(), kind: Some(kind) });
@@ -450,8 +452,9 @@ impl Session for Connection {
                 self.check_key()
             }
             ProxyAction::Fail(status) => Decision::Fail(status),
-            ProxyAction::FailStore(kind) => {
+            ProxyAction::FailStore(kind, code) => {
                 self.exchange.error = Some(kind);
+                self.exchange.code = code;
                 if kind == ErrorKind::PartialBulk && matches!(request, Request::Sql { .. }) {
                     self.begin_commit(request);
                 }
@@ -547,8 +550,8 @@ impl Session for Connection {
         self.exchange.replacement_status.take()
     }
 
-    fn sql_state(&self) -> Option<&str> {
-        self.code_of(self.exchange.error?)
+    fn error_code(&self) -> Option<&str> {
+        self.exchange.code.or(self.code_of(self.exchange.error?))
     }
 
     fn http_response(&mut self) -> Option<StubResponse> {

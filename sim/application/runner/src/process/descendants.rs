@@ -17,6 +17,7 @@ use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use seedlog::collections::CollectTree as _;
 use seedlog_clock::FindSibling;
+use seedlog_judge::trial::Resources;
 use seedlog_stores::lock_spawning;
 
 use super::lock;
@@ -259,6 +260,13 @@ fn socket_inodes(processes: &[Process]) -> BTreeSet<String> {
         Some(target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.to_owned())
     });
     inodes.collect_tree()
+}
+
+pub fn resources(processes: &[Process]) -> Resources {
+    let threads = processes.iter().flat_map(|it| entries(&format!("/proc/{}/task", it.id))).count();
+    let descriptors = processes.iter().flat_map(Process::descriptors).count();
+    let connections = socket_inodes(processes).len();
+    Resources { threads, connections, files: descriptors.saturating_sub(connections) }
 }
 
 pub fn listening_ports(processes: &[Process]) -> BTreeSet<u16> {

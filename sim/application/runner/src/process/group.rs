@@ -12,6 +12,7 @@ use nix::libc::SIGXFSZ;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use seedlog_clock::{Child, Clock};
+use seedlog_judge::trial::Resources;
 
 use super::descendants::{self, Process, ProcessTag, Spawned};
 use super::{Log, Workspace, lock};
@@ -158,6 +159,10 @@ impl<'a> Group<'a> {
         }
         busy.by_thread = by_thread;
         Some(busy.total)
+    }
+
+    pub fn resources(&self) -> Resources {
+        descendants::resources(&self.processes())
     }
 
     /// Returns the TCP ports on which it listens, unless it is isolated.

@@ -22,8 +22,17 @@ fn add_label(response: &mut Document, label: &str) {
 }
 
 /// Returns the response to a command that has had no effect.
-pub fn command_error(kind: ErrorKind, command: &Document, is_change_stream: bool) -> Document {
-    let error = if kind == ErrorKind::Conflict {
+pub fn command_error(
+    kind: ErrorKind,
+    code: Option<&str>,
+    command: &Document,
+    is_change_stream: bool,
+) -> Document {
+    let error = if code == Some("189") {
+        error(189, "PrimarySteppedDown", "Primary stepped down")
+    } else if code == Some("91") {
+        error(91, "ShutdownInProgress", "The server is in quiesce mode and will shut down")
+    } else if kind == ErrorKind::Conflict {
         error(112, "WriteConflict", "Write conflict during plan execution")
     } else if kind == ErrorKind::ReadOnly {
         error(10107, "NotWritablePrimary", "not primary")

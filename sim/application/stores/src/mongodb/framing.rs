@@ -356,6 +356,7 @@ impl Connection<'_> {
                 let kind = session.error_kind();
                 Ok(message.response(errors::command_error(
                     kind,
+                    session.error_code(),
                     &message.body,
                     command.is_tailing(),
                 )))

@@ -11,8 +11,12 @@ pub const MISSING_PRIVILEGE: u16 = 1227;
 pub const LOST_CONNECTION: u16 = 2013;
 
 /// Returns an error as the server words it, because some applications match the message.
-pub fn injected(kind: ErrorKind) -> ServerError {
-    if kind == ErrorKind::ReadOnly {
+pub fn injected(kind: ErrorKind, code: Option<&str>) -> ServerError {
+    if code == Some("1317") {
+        ServerError::new(1317, "70100", "Query execution was interrupted")
+    } else if code == Some("1836") {
+        ServerError::new(1836, "HY000", "Running in read-only mode")
+    } else if kind == ErrorKind::ReadOnly {
         let message = "The MySQL server is running with the --read-only option so it cannot \
             execute this statement";
         ServerError::new(1290, "HY000", message)

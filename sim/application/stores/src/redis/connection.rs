@@ -122,13 +122,21 @@ fn error_code(reply: &Value) -> Option<String> {
     Some(code.unwrap_or("ERR").into())
 }
 
-fn error_text(kind: ErrorKind) -> &'static str {
-    if kind == ErrorKind::PrimaryReplaced {
-        "LOADING Redis is loading the dataset in memory"
-    } else if kind == ErrorKind::PartialBulk {
-        "OOM command not allowed when used memory > 'maxmemory'."
-    } else {
-        "READONLY You can't write against a read only replica."
+fn error_text(kind: ErrorKind, code: Option<&str>) -> &'static str {
+    match code {
+        Some("MISCONF") => "MISCONF Errors writing to the AOF file: No space left on device",
+        Some("NOREPLICAS") => "NOREPLICAS Not enough good replicas to write.",
+        Some("BUSY") => {
+            "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."
+        }
+        Some("MASTERDOWN") => {
+            "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
+        }
+        _ if kind == ErrorKind::PrimaryReplaced => "LOADING Redis is loading the dataset in memory",
+        _ if kind == ErrorKind::PartialBulk => {
+            "OOM command not allowed when used memory > 'maxmemory'."
+        }
+        _ => "READONLY You can't write against a read only replica.",
     }
 }
 
@@ -353,15 +361,16 @@ impl Connection<'_> {
     /// Returns the error that the session has chosen.
     fn reject(&mut self, command: &Command) -> io::Result<Message> {
         let kind = self.session.error_kind();
+        let text = error_text(kind, self.session.error_code());
         if command.name != "EXEC" {
-            return Ok(Message::error(error_text(kind)));
+            return Ok(Message::error(text));
         }
         self.call(&Command::new("DISCARD", &[]))?;
         if kind == ErrorKind::Conflict {
             let null = if self.state.uses_resp3 { "_\r\n" } else { "*-1\r\n" };
             return Ok(Message { value: Value::Null, bytes: null.into() });
         }
-        Ok(Message::error(&format!("{EXEC_ABORTED}{}", error_text(kind))))
+        Ok(Message::error(&format!("{EXEC_ABORTED}{text}")))
     }
 
     fn execute(&mut self, command: &Command, request: &[Located]) -> io::Result<Outcome> {

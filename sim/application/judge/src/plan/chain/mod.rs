@@ -20,7 +20,9 @@ use self::shape::Shapes;
 use self::stage::Stage;
 use super::{Case, Planner, Position, early_kill};
 use crate::fault::Action::{self, *};
-use crate::fault::{Fault, MAX_SLOW_MILLIS, REPLICATION_ERRORS, retriable_errors};
+use crate::fault::{
+    Fault, MAX_SLOW_MILLIS, REPLICATION_ERRORS, retriable_errors, temporary_statuses,
+};
 
 /// The numbers of faults in a chain, each as often as it is drawn.
 const LENGTHS: [usize; 10] = [2, 2, 3, 3, 3, 4, 4, 4, 5, MAX_LENGTH];
@@ -196,6 +198,10 @@ impl Chains {
                 errors.retain(|error| !REPLICATION_ERRORS.contains(error));
             }
             fault.error = (!errors.is_empty()).then(|| rng.pick(&errors).name().into());
+        } else if fault.status.is_some() {
+            fault.status = Some(rng.pick(temporary_statuses(fault.when)));
+        } else if let errors @ [default, _, ..] = &fault.call_errors()[..] {
+            fault.error = Some(rng.pick(errors)).filter(|error| error != default).map(Into::into);
         }
         fault
     }

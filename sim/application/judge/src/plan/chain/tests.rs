@@ -143,3 +143,19 @@ fn a_slow_handler_gets_minutes_of_work_unless_it_must_shut_down_or_recover_in_ti
     baseline.scope.max_recovery = Some(Duration::from_secs(60));
     assert!(largest_backlog_with(&baseline, Kill) < 60);
 }
+
+#[test]
+fn essential_cases_that_repeat_a_failure_wait_only_if_a_pass_is_impossible() {
+    let known = [Fault::without_request(SteadyInput, "app")];
+    let urgent = |has_bug| {
+        let mut coverage = Coverage::new(Plan::new(&copier(), &plan_scope()));
+        coverage.extent = Extent::Essential;
+        coverage.has_bug = has_bug;
+        coverage.avoid(&known);
+        Vec::from_iter(std::iter::from_fn(|| coverage.take(None)).map(|job| job.case))
+    };
+    let (repeats, others): (Vec<Case>, Vec<Case>) =
+        urgent(false).into_iter().partition(|case| includes(&case.faults, &known));
+    assert!(!repeats.is_empty());
+    assert_eq!(urgent(true), others);
+}

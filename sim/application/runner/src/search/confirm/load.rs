@@ -66,7 +66,7 @@ impl Search<'_> {
         shrinker.drop_faults(Pace::of(baseline).middle())?;
         let at_full_size = shrinker.faults.clone();
         shrinker.shrink_workloads()?;
-        if suspect.is_chain {
+        if suspect.is_chain || faults.iter().any(Fault::is_flood) {
             shrinker.weaken_faults()?;
         }
         let mut forms = vec![shrinker.faults, at_full_size];

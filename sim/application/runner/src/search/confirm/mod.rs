@@ -364,7 +364,8 @@ fn more_ordinary(faults: &[Fault]) -> Option<Fault> {
     } else {
         return None;
     };
-    Some(Fault { action, attempts: None, ..fault.clone() }).filter(|fault| fault.parse().is_ok())
+    Some(Fault { action, attempts: None, error: None, ..fault.clone() })
+        .filter(|fault| fault.parse().is_ok())
 }
 
 /// Returns other faults that may show a failure more plainly or more reliably.

@@ -302,6 +302,12 @@ impl<'a> Instances<'a> {
         events
     }
 
+    pub fn count_resources(&self) -> Event {
+        let counts =
+            self.groups().map(|(instance, group)| (instance.to_string(), group.resources()));
+        Event::Resources(counts.collect_tree())
+    }
+
     pub fn probe(&mut self, probes: Vec<Probe>) -> Vec<Event> {
         let events = probes.into_iter().filter_map(|probe| {
             let port = self.running.get(&probe.instance)?.find_port(&probe)?;

@@ -439,6 +439,7 @@ impl<'a> Driver<'a> {
             }
             Action::Remove(instance) => self.instances.remove(&instance),
             Action::Probe(probes) => results.extend(self.instances.probe(probes)),
+            Action::CountResources => results.push(self.instances.count_resources()),
             Action::ExpireSessions(instance) => self.cluster.expire_sessions(history, &instance),
             Action::ExpireTransaction(open) => self.cluster.expire_transaction(history, open),
             Action::PrepareInputs if self.context.fills_cache() => self.is_ready_to_fill = true,

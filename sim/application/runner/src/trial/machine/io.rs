@@ -16,7 +16,7 @@ use crate::inputs::Input;
 use crate::instance::Instance;
 use crate::sink::Snapshot;
 use crate::source::{StepDone, Task};
-use crate::trial::record::{Job, State};
+use crate::trial::record::{Job, Resources, State};
 
 pub enum Event {
     /// The history has all traffic until now.
@@ -40,6 +40,8 @@ pub enum Event {
         instance: Instance,
         reason: String,
     },
+    /// What each instance has open, by its name.
+    Resources(BTreeMap<String, Resources>),
     ResetDone,
     SinkRead(Snapshot),
     StepDone(StepDone),
@@ -105,6 +107,8 @@ pub enum Action {
     Remove(Instance),
     /// Reports [`Event::Listening`] for the open ports. The driver may skip it, because it repeats.
     Probe(Vec<Probe>),
+    /// Reports [`Event::Resources`].
+    CountResources,
     /// With a real cluster or the simulated clock, they end only at their timeouts.
     ExpireSessions(Instance),
     ExpireTransaction(OpenTransaction),

@@ -271,6 +271,11 @@ impl<'a> Trial<'a> {
                     rounds.faults.on_signal_missed(&instance);
                 }
             }
+            Event::Resources(resources) => {
+                if let Script::Rounds(rounds) = &mut self.script {
+                    rounds.on_resources(resources);
+                }
+            }
             Event::NextJob(job) => {
                 if let Script::Rounds(rounds) = &mut self.script {
                     rounds.on_job(app, job)?;

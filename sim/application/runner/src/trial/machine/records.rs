@@ -9,6 +9,7 @@ use seedlog_serve::Control;
 use super::app::App;
 use super::downtime::{Change, Downtime};
 use crate::baseline::Baseline;
+use crate::fault::records::MALFORMED;
 use crate::fault::{Fault, RecordFault};
 use crate::history::{ExtraKind, ExtraRecord, Observation, Partition};
 use crate::inputs::{BatchFormat, Defect, Input, MAX_PADDED_BYTES, RecordKind};
@@ -41,6 +42,8 @@ struct Changes {
     /// The most inputs in one write that was padded.
     largest_write: usize,
     defects: VecDeque<Defect>,
+    /// The number of malformed records that the next write has in a row.
+    flood: usize,
     aborts: VecDeque<bool>,
     repeat_distances: VecDeque<usize>,
     repetitions: Vec<Repetition>,
@@ -151,6 +154,10 @@ impl App<'_> {
                 round.format.is_transactional = true;
                 round.aborts.extend(for_each_topic(&ABORTS, topics));
             }
+            RecordFault::Flood(count) => {
+                round.flood = count;
+                self.records.affects_later_rounds = true;
+            }
             RecordFault::BadRecords(defects) => {
                 // A valid value would change the totals that only the exit code of a check covers.
                 let has_totals =
@@ -203,6 +210,10 @@ impl App<'_> {
                 && let Some(defect) = round.defects.pop_front()
             {
                 records.push(self.inputs.bad_record(&input, defect).map_err(Fatal::Input)?);
+            }
+            let flood = if index >= first_bad { std::mem::take(&mut round.flood) } else { 0 };
+            for defect in MALFORMED.iter().cycle().take(flood) {
+                records.push(self.inputs.bad_record(&input, *defect).map_err(Fatal::Input)?);
             }
             records.push(input);
         }

@@ -26,7 +26,7 @@ use crate::health::{MAX_FAILING_TIME, has_failed};
 use crate::history::{Batch, EventKind};
 use crate::pace::{Limits, Pace, inputs_in};
 use crate::trial::error::{Fatal, Stall, Stop};
-use crate::trial::record::{Job, Miss, Round, State};
+use crate::trial::record::{Job, Miss, Resources, Round, State};
 use crate::verdict::Judgment;
 
 /// The least number of inputs that follow a recovery.
@@ -90,6 +90,7 @@ const fn new_round(job: Job, first_input: usize) -> Round {
         was_restarted: false,
         recovery: None,
         first_late_input: None,
+        resources: Vec::new(),
     }
 }
 
@@ -198,6 +199,9 @@ impl<'a> Rounds<'a> {
         self.fetch_delay.poll(app, self.faults.is_active());
         self.expire_again(app);
         while let Some(phase) = self.next_phase(app)? {
+            if matches!(self.phase, Phase::Starting | Phase::Draining(_)) {
+                self.count_resources(app);
+            }
             self.enter(phase);
         }
         if !matches!(self.phase, Phase::AwaitingJob | Phase::Settled) {
@@ -209,6 +213,21 @@ impl<'a> Rounds<'a> {
     fn enter(&mut self, phase: Phase) {
         debug!(phase = <&str>::from(&phase), "the round enters a phase");
         self.phase = phase;
+    }
+
+    /// Asks what the instances have open, in a round whose faults make many requests fail. Load
+    /// rightly grows pools.
+    fn count_resources(&self, app: &mut App<'_>) {
+        let faults = &self.round.job.case.faults;
+        if faults.iter().any(|fault| fault.is_flood() || fault.is_long())
+            && !faults.iter().any(|fault| fault.action.is_workload())
+        {
+            app.actions.push(Action::CountResources);
+        }
+    }
+
+    pub fn on_resources(&mut self, resources: BTreeMap<String, Resources>) {
+        self.round.resources.push(resources);
     }
 
     fn next_phase(&mut self, app: &mut App<'_>) -> Result<Option<Phase>, Fatal> {

@@ -250,6 +250,7 @@ impl<'a> World<'a> {
                 let port = Port { address: ([127, 0, 0, 1], 1).into(), is_own_choice: false };
                 return Some(Event::Listening { instance, port });
             }
+            Action::CountResources => {}
             Action::ReadSink(_) => return Some(Event::SinkRead(self.read_sink())),
             Action::ExpireSessions(id) if self.is_simulated() => _ = self.stopped.insert(id, now),
             Action::ExpireSessions(_) => self.expiring_until = now + self.session_timeout,

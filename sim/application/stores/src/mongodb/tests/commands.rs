@@ -83,7 +83,7 @@ fn labels_depend_on_the_command() {
             "['RetryableWriteError']",
         ],
     ] {
-        let response = command_error(ErrorKind::ReadOnly, &object(command), false);
+        let response = command_error(ErrorKind::ReadOnly, None, &object(command), false);
         assert_eq!(*response.get("errorLabels"), value(labels));
     }
 }

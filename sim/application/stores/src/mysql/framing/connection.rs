@@ -365,7 +365,7 @@ impl<'a> Connection<'a> {
             let rollback = request(command::QUERY, b"ROLLBACK AND NO CHAIN NO RELEASE");
             self.tracker.status = self.run_hidden(&rollback)?;
         }
-        Ok(Err(injected(kind)))
+        Ok(Err(injected(kind, self.session.error_code())))
     }
 
     /// Runs a request of the proxy's own.
