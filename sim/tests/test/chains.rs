@@ -88,7 +88,9 @@ fn one_search_lists_two_bugs_with_one_cause_at_their_places() {
 fn a_default_search_lists_each_of_four_bugs_once() {
     let Some(directory) = &project("four-bugs", "") else { return };
     fs::write(directory.join("service.py"), include_str!("four_bugs.py")).expect("it is writable");
-    let all = report(directory, &["test.toml", "--http", "payments", "--http", "shipping"]);
+    let options = "test.toml --http payments --http shipping --env PAYMENTS={payments} \
+        --env SHIPPING={shipping}";
+    let all = report(directory, &Vec::from_iter(options.split(' ')));
     let further = all["further"].as_array().expect("it is a list");
     let bugs = [&all].into_iter().chain(further).filter(|it| it["verdict"] == "violated");
     let mut causes = Vec::from_iter(bugs.map(|bug| bug["cause"].as_str().unwrap_or_default()));

@@ -13,8 +13,7 @@ consumer = Consumer(servers | group)
 producer = Producer(servers | {"enable.idempotence": True})
 
 
-def post(service, path, order, headers):
-    url = os.environ[f"{service}_URL"] + path
+def post(url, order, headers):
     request = urllib.request.Request(url, json.dumps(order).encode(), headers)
     urllib.request.urlopen(request, timeout=10).close()
 
@@ -23,14 +22,14 @@ def charge(order):
     while True:
         try:
             # Bug: a repeated charge has no idempotency key.
-            return post("PAYMENTS", "/charges", order, {})
+            return post(os.environ["PAYMENTS"] + "/charges", order, {})
         except OSError:
             time.sleep(1)
 
 
 def ship(order):
     try:
-        post("SHIPPING", "/shipments", order, {"Idempotency-Key": str(order["id"])})
+        post(os.environ["SHIPPING"] + "/shipments", order, {"Idempotency-Key": str(order["id"])})
     except OSError as error:
         # Bug: the order is never shipped.
         print("cannot ship", error)

@@ -354,6 +354,16 @@ impl Diagnosis {
         subjects(self.cause).contains(&Subject::FailedWrite)
     }
 
+    /// Returns whether the fix is about other requests than one that has failed.
+    pub fn is_about_other_requests(&self) -> bool {
+        !subjects(self.cause).is_empty() && !self.is_about_failed_request()
+    }
+
+    /// Returns whether only the moment or the offset of a commit is wrong.
+    pub fn is_about_commit(&self) -> bool {
+        subjects(self.cause) == [Subject::Commit]
+    }
+
     /// Returns whether the cause is a send that the application has not waited for.
     pub const fn is_about_unawaited_send(&self) -> bool {
         use Cause::*;

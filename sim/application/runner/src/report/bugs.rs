@@ -6,12 +6,15 @@ use seedlog_run::run::Verdict;
 
 use super::Outcome;
 use crate::diagnosis::Cause;
+use crate::results::Finding;
 
 /// Describes a bug by its harm, its cause and its first place in the code.
 fn headline(bug: &Outcome) -> String {
-    let mut line = bug.summary.clone();
-    let cause = bug.finding.as_ref().map(|finding| finding.diagnosis.cause);
-    line.extend(cause.filter(|it| *it != Cause::Unknown).map(|it| format!("; {}", it.id())));
+    let Some(Finding { diagnosis, .. }) = &bug.finding else { return bug.summary.clone() };
+    let mut line = diagnosis.summary.clone();
+    if diagnosis.cause != Cause::Unknown {
+        let _ = write!(line, "; {}", diagnosis.cause.id());
+    }
     line.extend(
         bug.leads.iter().find_map(|lead| lead.place.as_ref()).map(|it| format!(" at {it}")),
     );

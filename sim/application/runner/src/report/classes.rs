@@ -71,8 +71,9 @@ impl Summary {
         let mut covered = 0;
         let mut missing = 0;
         let mut worst = Measurement::default();
-        let mut is_complete = !results.has_doubts;
+        let is_complete = !results.has_doubts;
         let mut has_unjudged = false;
+        let mut has_failed = false;
         let entries = results.coverage.entries.iter().enumerate();
         for (id, entry) in entries.filter(|(_, entry)| entry.case.class() == class) {
             planned += usize::from(!entry.is_chain);
@@ -82,13 +83,15 @@ impl Summary {
                 continue;
             }
             covered += usize::from(!entry.is_chain);
-            is_complete &= entry.status != Status::Violated;
+            has_failed |= entry.status == Status::Violated;
             if let Some(measurement) = results.measurements.get(&id) {
                 worst.include(measurement);
             }
         }
         let mut is_violated = false;
         for finding in results.findings.iter().filter(|finding| finding.reruns.reproduced > 0) {
+            // A search that goes on does not confirm each repetition of a bug.
+            is_violated |= test.keep_going && has_failed;
             // A reduction may have changed the class.
             if Class::of(&finding.faults) == class {
                 is_violated = true;
@@ -107,7 +110,7 @@ impl Summary {
             ClassResult::NotPlanned
         } else if covered == 0 {
             ClassResult::NotTested
-        } else if is_complete && missing == 0 {
+        } else if is_complete && !has_failed && missing == 0 {
             ClassResult::Held
         } else {
             ClassResult::Incomplete

@@ -440,6 +440,10 @@ impl Outcome {
         }
         if findings.is_empty() || (results.has_plan && test.keep_going) {
             let others = undecided.iter().skip(usize::from(findings.is_empty()));
+            // Faults that would repeat a bug are left over with any budget. The table counts them.
+            let is_violated = outcome.verdict == Verdict::Violated;
+            let others =
+                others.filter(|it| !is_violated || it.reason.id != ReasonId::BudgetTooShort);
             for Undecided { reason, .. } in others {
                 outcome.rows.search.push(("missed", format!("{reason} [{}]", reason.id.name())));
             }
@@ -594,6 +598,7 @@ impl Redact for Outcome {
         self.dependencies.iter_mut().for_each(|text| text.hide(secrets));
         self.entry.iter_mut().chain(&mut self.intent).for_each(|text| text.hide(secrets));
         if let Some(Finding { diagnosis, .. }) = &mut self.finding {
+            diagnosis.summary.hide(secrets);
             diagnosis.explanation.hide(secrets);
             diagnosis.fix.hide(secrets);
             if let Some(race) = &mut diagnosis.interleaving {

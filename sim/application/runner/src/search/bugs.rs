@@ -1,5 +1,6 @@
 //! Tells the distinct bugs of a search apart.
 
+use crate::claim::Kind;
 use crate::code::{Part, Place, Sources, TrialLog, involved_lines};
 use crate::diagnosis::{Cause, Diagnosis};
 use crate::event::EventKind;
@@ -14,7 +15,12 @@ use crate::verdict::Violation;
 pub struct Identity {
     violation: Violation,
     cause: Cause,
+    is_about_commit: bool,
+    /// The process that has harmed an input.
+    process: Option<String>,
     faults: Vec<Fault>,
+    /// The destinations in which an input was harmed.
+    outputs: Vec<String>,
     /// The error branch that has dropped an input.
     handler: Option<Place>,
     /// Where the log says that an input has failed.
@@ -43,6 +49,8 @@ impl Identity {
         normal: Option<&Finished>,
     ) -> Identity {
         let Diagnosis { violation, cause, input, .. } = *diagnosis;
+        // Otherwise an error shows only where the fault has hit, and not where the bug is.
+        let input = input.filter(|_| !diagnosis.is_about_other_requests());
         let history = &trial.history;
         let log = TrialLog::new(trial);
         let hang = history.hang.as_ref().filter(|_| cause == Cause::Hang);
@@ -57,7 +65,10 @@ impl Identity {
         Identity {
             violation,
             cause,
+            is_about_commit: diagnosis.is_about_commit(),
+            process: diagnosis.instance.as_ref().map(|instance| instance.process().into()),
             faults: faults.to_vec(),
+            outputs: diagnosis.outputs.clone(),
             handler: handler.map(|line| line.place),
             logged: input.and_then(|input| log.place_for(input)),
             involved: lines.into_iter().map(|line| line.place).collect(),
@@ -88,8 +99,18 @@ impl Identity {
 
     /// A place decides, because one mistake can have several causes, and break several claims.
     pub fn is_same_bug(&self, other: &Identity) -> bool {
-        if let Some(is_same) = self.has_same_place(other) {
+        let repeats_write = |it: &Identity| {
+            it.violation == Violation::Claim(Kind::Duplicated) && !it.outputs.is_empty()
+        };
+        if repeats_write(self) && repeats_write(other) {
+            // Many faults deliver an input twice, and one idempotent write withstands them all.
+            return self.outputs.iter().any(|output| other.outputs.contains(output));
+        } else if let Some(is_same) = self.has_same_place(other) {
             return is_same;
+        } else if are_equal(self.process.as_ref(), other.process.as_ref()) == Some(false) {
+            return false;
+        } else if self.is_about_commit && other.is_about_commit {
+            return true;
         }
         let has_same_violation = self.violation == other.violation;
         if self.cause == other.cause {
@@ -121,7 +142,6 @@ mod tests {
     use seedlog::message::Api;
 
     use super::*;
-    use crate::claim::Kind;
     use crate::fault::{Action, When};
 
     fn place(line: u32) -> Place {
@@ -133,6 +153,9 @@ mod tests {
             violation: Violation::Claim(kind),
             cause,
             faults: vec![Fault::new(Action::ServerError, "app", When::Before, api)],
+            is_about_commit: false,
+            process: None,
+            outputs: Vec::new(),
             handler: None,
             logged: None,
             involved: Vec::new(),
@@ -155,6 +178,17 @@ mod tests {
         let stall = failure(Kind::Stuck, Cause::Unknown, Api::Fetch);
         assert!(at(7, loss.clone()).is_same_bug(&at(7, stall)));
         assert!(!at(7, loss.clone()).repeats(&at(9, loss)));
+    }
+
+    #[test]
+    fn each_repeated_write_is_one_bug_whatever_has_repeated_it() {
+        let repeat = |cause, output: &str| Identity {
+            outputs: vec![output.into()],
+            ..failure(Kind::Duplicated, cause, Api::OffsetCommit)
+        };
+        let known = repeat(Cause::Zombie, "payments");
+        assert!(known.is_same_bug(&repeat(Cause::NonIdempotentWrite, "payments")));
+        assert!(!known.is_same_bug(&repeat(Cause::Zombie, "refunds")));
     }
 
     #[test]
