@@ -206,11 +206,8 @@ fn test_file(args: &TestArgs, spec: &mut Spec) -> Result<Option<PathBuf>, Comman
     let default = Path::new(DEFAULT_FILE);
     // A broken link is an error, because the test would otherwise run without its claims.
     let has_default = default.symlink_metadata().is_ok();
-    if let Some(named) = named {
-        if has_default && named.canonicalize().ok() != default.canonicalize().ok() {
-            warn(&format!("using {} instead of {DEFAULT_FILE}", named.display()));
-        }
-        return Ok(Some(named));
+    if named.is_some() {
+        return Ok(named);
     }
     let replaced = match (spec.command.is_empty(), spec.container.image.is_none()) {
         (true, true) if has_default => return Ok(Some(default.into())),
@@ -297,6 +294,13 @@ pub fn command(args: &TestArgs, words: &[OsString]) -> Result<u8, CommandError> 
     file.map_or(Ok(()), reject_recording)?;
     file.map_or(Ok(()), seedlog_init::check_edited)?;
     let mut test = Test::new(file, spec).map_err(CommandError::Test)?;
+    let default = Path::new(DEFAULT_FILE);
+    if let Some(used) = test.test_file().or(file)
+        && default.symlink_metadata().is_ok()
+        && used.canonicalize().ok() != default.canonicalize().ok()
+    {
+        warn(&format!("using {} instead of {DEFAULT_FILE}", used.display()));
+    }
     test.warnings().for_each(|warning| warn(&warning));
     if let Some(bootstrap) = &args.kafka {
         test.use_kafka(bootstrap.clone(), args.spec.allow_remote);

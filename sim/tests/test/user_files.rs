@@ -256,7 +256,7 @@ fn a_command_replaces_only_that_of_the_default_file() {
         assert!(output.contains("applying seedlog.toml, with the command from"), "{output}");
     }
     let replay = String::from_utf8_lossy(&read(&directory, "app-2.toml")).into_owned();
-    assert!(replay.contains("duplicated = 0"), "{replay}");
+    assert!(replay.contains("test-file = \"seedlog.toml\""), "{replay}");
     let (_, output) = run(&directory, "test --image ./missing.tar");
     assert!(output.contains("applying seedlog.toml, with the image from"), "{output}");
 
@@ -265,7 +265,8 @@ fn a_command_replaces_only_that_of_the_default_file() {
     assert!(output.contains("using other.toml instead of seedlog.toml"), "{output}");
     assert!(output.contains("exited with code 7"), "{output}");
     let (_, output) = run(&directory, "test --replay app-2.toml");
-    assert!(output.contains("using app-2.toml instead of seedlog.toml"), "{output}");
+    assert!(output.contains("app-2.toml with seedlog.toml runs"), "{output}");
+    assert!(output.contains("exited with code 5") && !output.contains("instead of"), "{output}");
     let (_, output) = run(&directory, "test ./seedlog.toml --try -- sh app");
     assert!(!output.contains("instead of seedlog.toml"), "{output}");
 }

@@ -660,7 +660,8 @@ impl Coverage {
             if !entry.is_some_and(|entry| entry.has_passed() && !entry.is_chain) {
                 continue;
             }
-            let flood = plan.flood_after(baseline, round);
+            let flood =
+                round.recovery.and_then(|time| plan.flood_after(baseline, &round.job.case, time));
             self.entries.extend(flood.map(|case| Entry::new(case, false)));
             if let Some(recovery) = recovery_in(baseline, trial, index) {
                 for mut case in plan.add_recovery(&recovery) {

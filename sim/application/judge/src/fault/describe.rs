@@ -170,7 +170,10 @@ impl Fault {
                 format!("a broker crashed before it had replicated one {request} of {name}")
             }
             Action::BrokerCrash => format!("{name} lost its broker to a crash {moment}"),
-            Action::ReadOnly if self.call.as_ref().and_then(|call| call.product()) == Some(&S3) => {
+            Action::ReadOnly
+                if self.error.is_some()
+                    || self.call.as_ref().and_then(|call| call.product()) == Some(&S3) =>
+            {
                 format!(
                     "the writes of {name} got {store_error} for {seconds} s, from one {request} on"
                 )

@@ -1,8 +1,10 @@
-//! The temporary errors of Kafka 4.3, of HTTP and of bulk requests. The catalog has those of stores.
+//! The temporary errors of Kafka 4.3, of HTTP and of bulk requests. Those of the stores are in the
+//! catalog.
 //!
-//! Each error of Kafka can follow from a state that has passed when the client retries: a leader or a coordinator
-//! has moved and come back, a replica was slow, or a transaction was still being completed. Errors
-//! that need a lasting state, such as UNKNOWN_MEMBER_ID, come only from faults that create it.
+//! Each error of Kafka can follow from a state that has passed when the client retries: a leader or
+//! a coordinator has moved and come back, a replica was slow, or a transaction was still being
+//! completed. Errors that need a lasting state, such as UNKNOWN_MEMBER_ID, come only from faults
+//! that create it.
 
 use seedlog::error::ErrorCode::{self, *};
 use seedlog::message::Api;

@@ -110,8 +110,8 @@ pub struct Fault {
     /// Whether no input follows until the application has recovered.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub last: bool,
-    /// The number of requests that a repeated error, a partial failure or a race hits, or the number
-    /// of malformed records.
+    /// The number of requests that a repeated error, a partial failure or a race hits, or the
+    /// number of malformed records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempts: Option<u64>,
     /// How long it lasts, or the time between SIGTERM and SIGKILL.

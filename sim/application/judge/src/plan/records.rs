@@ -11,7 +11,6 @@ use crate::fault::Action::{self, *};
 use crate::fault::records::MALFORMED;
 use crate::fault::{Defect, Effect, Fault, RecordFault};
 use crate::number;
-use crate::trial::Round;
 
 /// Each has an essential case. The most frequent come first.
 const ACTIONS: [Action; 11] = [
@@ -125,20 +124,24 @@ impl Obstacle {
 }
 
 impl Plan {
-    /// Returns a flood of malformed records, if a round has shown that a few cost little time. What
-    /// each of them leaks or leaves behind shows only in such numbers.
-    pub fn flood_after(&self, baseline: &Baseline, round: &Round) -> Option<Case> {
-        let [fault @ Fault { action: MalformedRecord, attempts: None, .. }] =
-            &round.job.case.faults[..]
+    /// Returns a flood of malformed records, if the recovery from a few was quick. What each of
+    /// them leaks or leaves behind shows only in such numbers.
+    pub fn flood_after(
+        &self,
+        baseline: &Baseline,
+        case: &Case,
+        recovery: Duration,
+    ) -> Option<Case> {
+        let [fault @ Fault { action: MalformedRecord, attempts: None, .. }] = &case.faults[..]
         else {
             return None;
         };
-        let time_for_each = round.recovery?.as_micros() / u128::from(number(MALFORMED.len()));
+        let time_for_each = recovery.as_micros() / u128::from(number(MALFORMED.len()));
         let most = u64::try_from(MAX_FLOOD_TIME.as_micros() / time_for_each.max(1)).ok()?;
         let mut rng = Rng::from_number(self.scope.seed);
         let count = most.min(FLOOD_SIZES.start + rng.below(FLOOD_SIZES.end - FLOOD_SIZES.start));
         let flood = Fault { attempts: Some(count), ..fault.clone() };
-        let is_essential = round.job.case.is_essential && !baseline.has_slow_start();
+        let is_essential = case.is_essential && !baseline.has_slow_start();
         let is_possible = baseline.history.clock.is_simulated()
             && Obstacle::find(baseline, RecordFault::Flood(0)).is_none();
         (is_possible && count >= MIN_FLOOD)

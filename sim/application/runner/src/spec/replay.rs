@@ -78,7 +78,10 @@ impl TestFile {
             }
         }
         table.remove("directory");
-        table.insert("test-file".into(), self.path.display().to_string().into());
+        // An absolute path would not work in another checkout.
+        let current = std::env::current_dir().unwrap_or_default();
+        let path = self.path.strip_prefix(current).unwrap_or(&self.path);
+        table.insert("test-file".into(), path.display().to_string().into());
     }
 }
 

@@ -21,7 +21,8 @@ pub fn read(text: &str, spec: Spec) -> Result<Test, String> {
     let workspace = Workspace::new(|| false).unwrap();
     let path = workspace.directory.join("a.toml");
     std::fs::write(&path, text).unwrap();
-    Test::new(Some(&path), spec)
+    // The file does not last, so a replay file could not name it.
+    Ok(Test { test_file: None, ..Test::new(Some(&path), spec)? })
 }
 
 #[test]
