@@ -256,7 +256,7 @@ fn a_command_replaces_only_that_of_the_default_file() {
         assert!(output.contains("applying seedlog.toml, with the command from"), "{output}");
     }
     let replay = String::from_utf8_lossy(&read(&directory, "app-2.toml")).into_owned();
-    assert!(replay.contains("test-file = \"seedlog.toml\""), "{replay}");
+    assert!(replay.contains("seedlog.toml\"\n") && !replay.contains("duplicated"), "{replay}");
     let (_, output) = run(&directory, "test --image ./missing.tar");
     assert!(output.contains("applying seedlog.toml, with the image from"), "{output}");
 

@@ -22,7 +22,7 @@ pub use self::lines::{InvolvedLine, Part, involved_lines};
 pub use self::logged::{Logged, TrialLog};
 pub use self::program::Listing;
 pub use self::sender::{Origin, Sender};
-pub use self::sources::{Excerpt, Sources};
+pub use self::sources::{Excerpt, Sources, repository_of};
 pub use self::threads::{Threads, starts_stack};
 use crate::logged_error::frames;
 

@@ -79,11 +79,15 @@ pub struct Sources {
     pub(super) cache: Mutex<Cache>,
 }
 
+/// Returns the root of the Git repository that has an absolute path.
+pub fn repository_of(path: &Path) -> Option<&Path> {
+    path.ancestors().find(|parent| parent.join(".git").exists())
+}
+
 impl Sources {
     pub fn new(directory: &Path) -> Sources {
         let directory = directory.canonicalize().unwrap_or_else(|_| directory.into());
-        let root = directory.ancestors().find(|parent| parent.join(".git").exists());
-        let root = root.unwrap_or(&directory);
+        let root = repository_of(&directory).unwrap_or(&directory);
         let application = directory.strip_prefix(root).unwrap_or(&directory).into();
         Sources { root: root.into(), application, files: OnceLock::new(), cache: Mutex::default() }
     }

@@ -97,6 +97,16 @@ impl Identity {
             .or_else(|| are_equal(self.logged.as_ref(), other.logged.as_ref()))
     }
 
+    /// A client's own retries turn one ignored error into several causes, which may surface at
+    /// different lines.
+    fn is_other_cause_at_call_of(&self, other: &Identity) -> bool {
+        self.cause != other.cause
+            && self.violation == other.violation
+            && are_equal(self.call.as_ref(), other.call.as_ref()) == Some(true)
+            && are_equal(self.handler.as_ref(), other.handler.as_ref()) != Some(false)
+            && self.process == other.process
+    }
+
     /// A place decides, because one mistake can have several causes, and break several claims.
     pub fn is_same_bug(&self, other: &Identity) -> bool {
         let repeats_write = |it: &Identity| {
@@ -105,6 +115,8 @@ impl Identity {
         if repeats_write(self) && repeats_write(other) {
             // Many faults deliver an input twice, and one idempotent write withstands them all.
             return self.outputs.iter().any(|output| other.outputs.contains(output));
+        } else if self.is_other_cause_at_call_of(other) {
+            return true;
         } else if let Some(is_same) = self.has_same_place(other) {
             return is_same;
         } else if are_equal(self.process.as_ref(), other.process.as_ref()) == Some(false) {

@@ -327,7 +327,15 @@ impl Search<'_> {
         let mut failures = Failures::new(self.context.test, results.sample.as_ref());
         self.examine_all(&mut exploration, suspects, &mut failures)?;
         while can_search && !(test.spec.fail_fast && failures.has_bug()) {
-            suspects = self.run_cases(&exploration, &mut failures, results)?;
+            suspects = match self.run_cases(&exploration, &mut failures, results) {
+                Err(SearchError::Trial(fatal)) if fatal.is_harmful() => return Err(fatal.into()),
+                // The confirmed bugs do not depend on this trial.
+                Err(error) if failures.has_bug() => {
+                    (self.console.line)(&format!("warning: the search ends here: {error}"));
+                    break;
+                }
+                result => result?,
+            };
             if suspects.is_empty() && failures.is_empty() {
                 suspects = self.run_further_starts(&exploration, results)?;
             }

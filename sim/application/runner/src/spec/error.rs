@@ -104,7 +104,7 @@ pub enum SpecError {
     #[error("{}: has no [test] table; add one, or name the application after `--`", path.display())]
     NoTestTable { path: PathBuf },
     #[error(
-        "{}: its test file {} is not in its directory, above it or in the current one; correct \
+        "{}: its test file {} is not in or above its directory or the current one; correct \
          the key test-file",
         replay.display(),
         name.display()
@@ -117,6 +117,20 @@ pub enum SpecError {
         file.display()
     )]
     NotATestFile { replay: PathBuf, file: PathBuf },
+    #[error(
+        "{}: test-file could be {} or {}; write the path from the replay file, beginning with ./ \
+         or ../",
+        replay.display(),
+        one.display(),
+        other.display()
+    )]
+    AmbiguousTestFile { replay: PathBuf, one: PathBuf, other: PathBuf },
+    #[error(
+        "{}: its test file {} has one of its tables outside [test] too; keep it in only one",
+        replay.display(),
+        file.display()
+    )]
+    TableInBoth { replay: PathBuf, file: PathBuf },
     #[error("{}:{line}: test is an array; write it as one table, [test]", path.display())]
     TestArray { path: PathBuf, line: usize },
     #[error("jobs: expected 1 to 64")]

@@ -3,7 +3,7 @@
 //! A replay file has only what its test file lacks. So a change to the command or to the inputs of
 //! a test applies to all its regression files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use seedlog_cluster::scenario::starter::read_scenario;
@@ -14,6 +14,7 @@ use super::error::SpecError;
 use super::file::{self, File};
 use super::{RecordedTrial, Spec, Test};
 use crate::claim::Kind;
+use crate::code::repository_of;
 use crate::diagnosis::Cause;
 use crate::fault::Fault;
 
@@ -78,21 +79,45 @@ impl TestFile {
             }
         }
         table.remove("directory");
-        // An absolute path would not work in another checkout.
-        let current = std::env::current_dir().unwrap_or_default();
-        let path = self.path.strip_prefix(current).unwrap_or(&self.path);
+        if self.spec.clock.is_some() && !plain.contains_key("clock") {
+            table.insert("clock".into(), "simulated".into());
+        }
+        // This path works in another checkout, and tells the services of one repository apart.
+        let current = Path::new(".").canonicalize().unwrap_or_default();
+        let path = located(&self.path).unwrap_or_else(|| self.path.clone());
+        let path = path.strip_prefix(repository_of(&current).unwrap_or(&current)).unwrap_or(&path);
         table.insert("test-file".into(), path.display().to_string().into());
     }
 }
 
-/// Looks for a test file beside a replay file, above it, and then in the current directory. So a
-/// replay file can be moved into a directory of regression tests, or downloaded from CI.
-fn find_test_file(replay: &Path, name: &Path) -> Option<PathBuf> {
-    let current = Path::new(".").canonicalize().ok()?;
-    let replay = replay.canonicalize().unwrap_or_default();
-    let directories = replay.ancestors().skip(1).chain([&*current]);
-    let found = directories.map(|directory| directory.join(name)).find(|path| path.is_file())?;
-    Some(found.strip_prefix(&current).map_or(found.clone(), Path::to_owned))
+/// Returns the absolute path of a file that exists. If that is a link, its own directory counts.
+fn located(file: &Path) -> Option<PathBuf> {
+    let directory = std::path::absolute(file).ok()?.parent()?.canonicalize().ok()?;
+    Some(directory.join(file.file_name()?)).filter(|path| path.is_file())
+}
+
+/// Looks for a test file from the directory of a replay file and from the current one, up to the
+/// root of their repositories. So a replay file can be moved, or downloaded from CI.
+///
+/// The test of another service could hold although the bug is back, so only one file may match.
+fn find_test_file(replay: &Path, name: &Path) -> Result<PathBuf, SpecError> {
+    let current = Path::new(".").canonicalize().unwrap_or_default();
+    let beside = located(replay).and_then(|path| Some(path.parent()?.to_owned()));
+    let is_explicit = name.starts_with(".") || name.starts_with("..");
+    let mut directories = Vec::from_iter(beside.as_deref());
+    for start in beside.iter().chain([&current]).filter(|_| !is_explicit) {
+        let root = repository_of(start).unwrap_or(Path::new("/"));
+        directories.extend(start.ancestors().take_while(|parent| parent.starts_with(root)));
+    }
+    let found = directories.iter().filter_map(|directory| located(&directory.join(name)));
+    let found = found.map(|path| path.strip_prefix(&current).map_or(path.clone(), Path::to_owned));
+    let mut found = BTreeSet::from_iter(found).into_iter();
+    let replay = replay.to_owned();
+    match (found.next(), found.next()) {
+        (Some(only), None) => Ok(only),
+        (Some(one), Some(other)) => Err(SpecError::AmbiguousTestFile { replay, one, other }),
+        (None, _) => Err(SpecError::NoTestFile { replay, name: name.into() }),
+    }
 }
 
 /// Adds the test file that a replay file names, if it names one. Returns that file too.
@@ -106,9 +131,7 @@ pub(super) fn with_test_file(
     };
     let name = spec.test_file.take().unwrap_or_default();
     let replay_path = path.to_owned();
-    let Some(found) = find_test_file(path, &name) else {
-        return Err(SpecError::NoTestFile { replay: replay_path, name });
-    };
+    let found = find_test_file(path, &name)?;
     let base = file::parse(&found, &read_scenario(&found)?)?;
     let is_plain = base.spec.as_ref().is_some_and(|spec| spec.test_file.is_none());
     let Some(test_file) = TestFile::of(&found, &base).filter(|_| is_plain) else {
@@ -117,6 +140,9 @@ pub(super) fn with_test_file(
     if let Some(directory) = &mut spec.directory {
         // The paths of the result are relative to the test file.
         *directory = std::path::absolute(path.with_file_name(&directory)).unwrap_or_default();
+    }
+    if [&*base.scenario, &replay.scenario].concat().parse::<Table>().is_err() {
+        return Err(SpecError::TableInBoth { replay: replay_path, file: found });
     }
     spec.merge_table(test_file.spec.clone());
     let file = File {

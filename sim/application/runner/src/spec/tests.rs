@@ -437,7 +437,7 @@ fn a_mounted_secret_is_hidden() {
 
 /// Writes a test file, and returns the replay file that a search with some options would write.
 fn replay_of(directory: &Path, text: &str, options: Spec) -> String {
-    let path = directory.join("seedlog.toml");
+    let path = directory.canonicalize().unwrap().join("seedlog.toml");
     std::fs::write(&path, text).unwrap();
     let fault = Fault::without_request(Action::Terminate, "true");
     let replay = Test::new(Some(&path), options).unwrap().replay_file(&[fault], None);
@@ -479,7 +479,17 @@ fn a_moved_replay_file_follows_its_test_file_and_keeps_its_faults() {
         assert_eq!(test.spec.skip, ["stuck"]);
         assert!(test.spec.faults.is_empty() && test.spec.env.len() == 2);
     }
-    for (name, problem) in [("gone.toml", "correct the key"), ("true-1.toml", "is a replay file")] {
+    std::fs::write(&path, format!("[claims]\nlost = 1\n{replay}")).unwrap();
+    assert!(Test::new(Some(&path), Spec::default()).unwrap_err().contains("only one"));
+    // Another service has a test file with the same name.
+    std::fs::write(directory.join("replays/seedlog.toml"), TEST_FILE).unwrap();
+    std::fs::write(&path, replay.replace("seedlog.toml", "../seedlog.toml")).unwrap();
+    assert_eq!(&*Test::new(Some(&path), Spec::default()).unwrap().outputs[0], "bills");
+    for (name, problem) in [
+        ("seedlog.toml", "could be"),
+        ("gone.toml", "correct the key"),
+        ("true-1.toml", "is a replay file"),
+    ] {
         std::fs::write(&path, replay.replace("seedlog.toml", name)).unwrap();
         assert!(Test::new(Some(&path), Spec::default()).unwrap_err().contains(problem));
     }

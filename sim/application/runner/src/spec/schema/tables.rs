@@ -55,8 +55,8 @@ fn test() -> Table {
         .key(
             "test-file",
             string(),
-            "In a replay file, the test file that has the other keys. It is looked for beside the \
-             replay file, in the directories above it, and then in the current one.",
+            "In a replay file, the test file that has the other keys. A path that begins with `./` \
+             or `../` is relative to the replay file, and any other is looked for above it too.",
         )
         .key(
             "schedule-seed",
