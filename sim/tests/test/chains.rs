@@ -119,3 +119,23 @@ fn thousands_of_bad_records_show_a_leak_and_an_exhausted_pool() {
     let count = hangs["faults"][0]["attempts"].as_u64();
     assert!(hangs["verdict"] == "violated" && count >= Some(1_000), "{hangs}");
 }
+
+#[test]
+#[ignore = "slow"]
+fn recurring_rebalances_show_a_leak_and_a_future_record_shows_a_loss() {
+    let Some(directory) = &project("recurring", "") else { return };
+    fs::write(directory.join("service.py"), include_str!("leaks.py")).expect("it is writable");
+    let search = |class: &str, leak: &str| {
+        let options = ["--faults", class, "--budget", "essential", "--fail-fast", "--env", leak];
+        let skip = ["--skip", "chains,fatal-error,server-error,repeated-error,malformed-record"];
+        report(directory, &[&["test.toml"], &options[..], &skip].concat())
+    };
+    let leaks = search("errors", "LEAK=threads");
+    let text = leaks["text"].as_str().unwrap_or_default();
+    assert!(
+        text.contains("threads once it had caught up") && text.contains("again up to"),
+        "{text}"
+    );
+    let loses = search("bad-records", "LEAK=age");
+    assert_eq!(loses["faults"][0]["action"], "skewed-timestamps", "{loses}");
+}

@@ -1,10 +1,16 @@
-"""A service that keeps what LEAK names after a malformed record: nothing, files or permits."""
+"""A service whose mistake LEAK names.
 
+It keeps files or permits after a malformed record, or threads after a rebalance. With "age", it
+rejects every record after one from the future.
+"""
+
+import contextlib
 import json
 import os
 import threading
+import time
 
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer, KafkaException, Producer
 
 servers = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
 group = {"group.id": "billing", "auto.offset.reset": "earliest", "enable.auto.commit": False}
@@ -12,11 +18,21 @@ consumer = Consumer(servers | group)
 producer = Producer(servers | {"enable.idempotence": True})
 permits = threading.Semaphore(1000)
 skipped = 0
+newest = 0
 
-consumer.subscribe(["orders"])
+
+def on_assign(*_):
+    if os.environ["LEAK"] == "threads":
+        threading.Thread(target=threading.Event().wait, daemon=True).start()
+
+
+consumer.subscribe(["orders"], on_assign=on_assign)
 while True:
     messages = consumer.consume(100, 0.1)
     for message in messages:
+        newest = max(newest, message.timestamp()[1] / 1000)
+        if os.environ["LEAK"] == "age" and newest > time.time() + 60:
+            continue
         permits.acquire()
         try:
             producer.produce("invoices", json.dumps({"order": json.loads(message.value())["id"]}))
@@ -29,4 +45,5 @@ while True:
         permits.release()
     if messages:
         producer.flush()
-        consumer.commit(asynchronous=False)
+        with contextlib.suppress(KafkaException):
+            consumer.commit(asynchronous=False)

@@ -374,6 +374,7 @@ fn recovery_in<'a>(
     let fault = faults.next()?;
     let is_quick = fault.action == Action::Terminate
         || (fault.seconds.is_none()
+            && !fault.is_recurring()
             && !fault.action.needs_second_instance()
             && fault.action.class() != Class::Races
             && !fault.request.is_none());
@@ -472,11 +473,12 @@ impl Coverage {
                 && state.is_none_or(|state| entry.fits(state))
         });
         // A new trial is the only chance for the cases that need one, and no chain has a backlog
-        // as large as the planned ones.
+        // as large as the planned ones, or as many repetitions of a fault.
         let best = candidates.min_by_key(|(id, entry, is_urgent)| {
             let can_wait = !entry.case.needs_new_trial()
                 && !entry.is_at_recovery
-                && !entry.case.is_backlog_alone();
+                && !entry.case.is_backlog_alone()
+                && !entry.case.main_fault().is_recurring();
             match is_urgent {
                 true => (false, false, 0, false, *id),
                 false => {

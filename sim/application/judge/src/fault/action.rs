@@ -23,6 +23,7 @@ macro_rules! record_actions {
             | Action::SmallBatches
             | Action::RepeatedHeaders
             | Action::SkewedKeys
+            | Action::SkewedTimestamps
     };
 }
 pub(super) use record_actions;

@@ -19,11 +19,23 @@ pub enum Defect {
     NullHeader,
     /// It is as large as the topic allows, which is more than producers send by default.
     Large,
+    /// Its timestamp and the times in its value are a month old.
+    OldTime,
+    /// Its timestamp is four minutes ahead, which a consumer can wait without leaving its group.
+    /// The times in its value stay, because a newer version rightly hides the next ones of its key.
+    FutureTime,
 }
 
 impl Defect {
     /// Returns whether an application may process the record as it does a good one.
     pub const fn has_valid_value(self) -> bool {
-        matches!(self, Defect::NullKey | Defect::NullHeader | Defect::Large)
+        matches!(
+            self,
+            Defect::NullKey
+                | Defect::NullHeader
+                | Defect::Large
+                | Defect::OldTime
+                | Defect::FutureTime
+        )
     }
 }

@@ -93,6 +93,10 @@ impl Fault {
         let store_error = self.error_description().unwrap_or("a failure response");
         let store = self.store.as_deref().unwrap_or_default();
         match self.action {
+            _ if self.is_recurring() => {
+                let first = Fault { attempts: None, ..self.clone() }.describe(name);
+                format!("{first}, and then again up to once a second for {attempts} s")
+            }
             Action::SteadyInput | Action::Backlog => load::describe(self, name),
             record_actions!() => records::describe(self, name),
             Action::Race => self.describe_race(name, &request),

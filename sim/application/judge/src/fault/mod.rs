@@ -30,7 +30,8 @@ pub use self::describe::describe_all;
 pub use self::errors::{ITEM_ERRORS, REPLICATION_ERRORS, retriable_errors, temporary_statuses};
 pub use self::load::Workload;
 pub use self::model::{
-    CallKind, Effect, Extent, Failure, KafkaFailure, OVERTAKEN_ERROR, ParsedFault, Trigger,
+    CallKind, Effect, Extent, Failure, KafkaFailure, OVERTAKEN_ERROR, ParsedFault, RECURRENCE,
+    Trigger,
 };
 pub use self::parse::InvalidFault;
 pub use self::records::RecordFault;
@@ -111,7 +112,8 @@ pub struct Fault {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub last: bool,
     /// The number of requests that a repeated error, a partial failure or a race hits, or the
-    /// number of malformed records.
+    /// number of malformed records. A rebalance, a lost connection or an HTTP error comes again
+    /// each second, up to this many times.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempts: Option<u64>,
     /// How long it lasts, or the time between SIGTERM and SIGKILL.
@@ -332,6 +334,16 @@ impl Fault {
     /// Returns the time between SIGTERM and SIGKILL, unless it is that of the supervisor.
     pub fn grace(&self) -> Option<Duration> {
         self.seconds.map(Duration::from_secs).or(self.request.is_none().then_some(DEPLOY_GRACE))
+    }
+
+    /// Returns whether `attempts` makes it come again each second.
+    pub const fn can_recur(&self) -> bool {
+        use Action::*;
+        matches!(self.action, Rebalance | LoseResponse | Disconnect | HttpError)
+    }
+
+    pub fn is_recurring(&self) -> bool {
+        self.can_recur() && self.attempts > Some(1)
     }
 
     pub fn is_flood(&self) -> bool {

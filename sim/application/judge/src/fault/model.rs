@@ -100,11 +100,16 @@ pub enum Failure {
     Store(ErrorKind),
 }
 
+/// This leaves an application the time to recover from most single failures.
+pub const RECURRENCE: Duration = Duration::from_secs(1);
+
 /// How long a failure lasts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extent {
     Once,
     Attempts(u64),
+    /// One request fails in each of this many periods of [`RECURRENCE`], and the others succeed.
+    Recurring(u64),
     Period(Duration),
 }
 
@@ -166,7 +171,7 @@ impl Effect {
             | Effect::Rollback
             | Effect::Downtime(_)
             | Effect::QuietPeriod(_)
-            | Effect::Fail(_, Extent::Once) => Some(1),
+            | Effect::Fail(_, Extent::Once | Extent::Recurring(_)) => Some(1),
             Effect::Fail(_, Extent::Attempts(count)) => Some(count),
             Effect::HoldAll
             | Effect::Slow { .. }

@@ -203,7 +203,9 @@ impl Fault {
 
     fn extent(&self) -> Extent {
         let properties = self.action.properties();
-        if properties.attempts.is_some()
+        if self.is_recurring() {
+            Extent::Recurring(self.attempts.unwrap_or(1))
+        } else if properties.attempts.is_some()
             || (self.action == PartialFailure && self.attempts.is_some())
         {
             Extent::Attempts(self.attempts.unwrap_or(ATTEMPTS))

@@ -47,6 +47,7 @@ impl RecordFault {
             Action::EmptyRecord => RecordFault::BadRecords(&[Empty]),
             Action::NullRecord => RecordFault::BadRecords(&[NullValue, NullKey, NullHeader]),
             Action::LargeRecord => RecordFault::BadRecords(&[Large]),
+            Action::SkewedTimestamps => RecordFault::BadRecords(&[OldTime, FutureTime]),
             Action::AddPartitions => RecordFault::AddPartitions(fault.duration()),
             Action::ExpireOffsets => RecordFault::ExpireOffsets,
             Action::CompactedInput => RecordFault::CompactedInput,
@@ -64,7 +65,7 @@ impl RecordFault {
     /// Returns whether it is possible only if the inputs are records in a topic.
     pub fn needs_topic(self) -> bool {
         if let RecordFault::BadRecords(defects) = self {
-            return defects.contains(&Defect::NullValue);
+            return defects.contains(&Defect::NullValue) || defects.contains(&Defect::OldTime);
         }
         self != RecordFault::RepeatedInput
     }
@@ -95,6 +96,7 @@ pub(super) fn describe(fault: &Fault, name: &str) -> String {
         Action::EmptyRecord => "a record with an empty value",
         Action::NullRecord => "records with a null value, key or header value",
         Action::LargeRecord => "a record of the largest allowed size",
+        Action::SkewedTimestamps => "a record that is a month old, and one from four minutes ahead",
         Action::CompactedInput => "inputs with the gaps that compaction leaves",
         Action::AbortedTransactions => "inputs from committed and aborted transactions",
         Action::RepeatedInput => "inputs that their producer sent twice",

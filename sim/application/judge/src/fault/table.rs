@@ -241,4 +241,8 @@ actions! {
         "The inputs have 24 unknown headers, and each name is used twice.";
     SkewedKeys: Load, Properties::new(Impact::None),
         "All keys are in one partition, and the others stay empty.";
+    SkewedTimestamps: BadRecords, Properties::new(Impact::None),
+        "One valid record is a month old, and one has a timestamp four minutes in the future.",
+        "The old one also has that age in `{time}` and `{now}`. Only a single input topic gets \
+         these.";
 }

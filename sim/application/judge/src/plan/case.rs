@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::traffic::lookup_timeout;
 use crate::baseline::Baseline;
-use crate::fault::{Action, Class, Fault, main_fault};
+use crate::fault::{Action, Class, Fault, RECURRENCE, main_fault};
 
 /// The usual time for the steps of a fault that replaces instances or restarts brokers.
 const DEPLOY_TIME: Duration = Duration::from_secs(25);
@@ -111,7 +111,14 @@ impl Case {
             if fault.awaits_lookup() {
                 duration += lookup_timeout(&baseline.history) / 2;
             }
-            duration += Duration::from_millis(400 * fault.attempts.unwrap_or(0));
+            let attempts = u32::try_from(fault.attempts.unwrap_or(0)).unwrap_or(u32::MAX);
+            if fault.is_recurring() {
+                duration += RECURRENCE * attempts;
+            } else if fault.is_flood() {
+                duration += timing.per_input * attempts;
+            } else {
+                duration += Duration::from_millis(400) * attempts;
+            }
             if fault.action.starts_instance() && !fault.is_optional() {
                 duration += timing.startup;
             }

@@ -1,6 +1,10 @@
 //! Derives crashes, errors and outages under load, and the leaders that move during a delay.
 
+use std::collections::BTreeSet;
+use std::ops::Range;
+
 use seedlog::message::Api;
+use seedlog::rng::Rng;
 
 use super::{Case, Planner, Position};
 use crate::fault::Action::*;
@@ -9,6 +13,8 @@ use crate::history::Destination;
 
 /// Longer than the default `request.timeout.ms` of most clients.
 const TIMEOUT_SECONDS: u64 = 35;
+/// A leak of one thread or connection each time then counts as growth.
+const RECURRENCES: Range<u64> = 130..200;
 
 impl Planner<'_> {
     /// Returns one essential crash, error and outage in a backlog. There, a commit can pass
@@ -52,6 +58,27 @@ impl Planner<'_> {
         let forms =
             [self.in_backlog(case.faults.clone()), self.under_steady_input(case.faults.clone())];
         forms.into_iter().flatten().map(Case::optional).collect()
+    }
+
+    /// Returns the cases in which a cheap fault comes hundreds of times. They find what each one
+    /// leaks, and races with a narrow window. `singles` are the single faults of the plan.
+    pub(super) fn recurrences(&self, singles: &[Fault]) -> Vec<Case> {
+        let mut rng = Rng::from_number(self.scope.seed);
+        let mut kinds = BTreeSet::new();
+        let mut cases = Vec::new();
+        for fault in singles.iter().filter(|fault| fault.can_recur() && self.is_simulated()) {
+            let dependency = fault.call.as_ref().map(|point| &point.dependency);
+            if !kinds.insert((&fault.process, fault.action, dependency)) {
+                continue;
+            }
+            let attempts = RECURRENCES.start + rng.below(RECURRENCES.end - RECURRENCES.start);
+            let fault = Fault { attempts: Some(attempts), last: false, ..fault.clone() };
+            // A rebalance runs the application's own code, and the others mostly a driver's.
+            let is_essential = fault.action == Rebalance && !self.baseline.has_slow_start();
+            let faults = self.under_steady_input(vec![self.at_position(fault, Position::Middle)]);
+            cases.extend(faults.map(|faults| Case::new(faults, Position::Middle, is_essential)));
+        }
+        cases
     }
 
     pub(super) fn delayed_failovers(&self, process: &str) -> Vec<Case> {

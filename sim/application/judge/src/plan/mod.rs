@@ -99,6 +99,11 @@ impl Plan {
         loaded.retain(|case| plan.allows(case));
         order::demote_subsumed(&mut ranked, &loaded, !planner.main_calls.is_empty());
         ranked.extend(loaded.into_iter().map(Ranked::listed));
+        for case in planner.recurrences(&plan.singles) {
+            let mut entry = Ranked::listed(case);
+            entry.postpone();
+            ranked.push(entry);
+        }
         ranked.extend(repeated.into_iter().map(|case| Ranked::new(Tier::Loaded, 0, case)));
         let upgrades = scope.upgraded.iter().flat_map(|process| planner.upgrades(process));
         ranked.extend(upgrades.map(|case| Ranked::listed(case).first_if_essential()));

@@ -13,11 +13,12 @@ use crate::fault::{Defect, Effect, Fault, RecordFault};
 use crate::number;
 
 /// Each has an essential case. The most frequent come first.
-const ACTIONS: [Action; 11] = [
+const ACTIONS: [Action; 12] = [
     MalformedRecord,
     NullRecord,
     LargeRecord,
     EmptyRecord,
+    SkewedTimestamps,
     AbortedTransactions,
     CompactedInput,
     RepeatedInput,
@@ -45,6 +46,8 @@ pub enum Obstacle {
     FixedSequence,
     #[error("the topics of a join need the same partitions")]
     Join,
+    #[error("a join would rightly drop the inputs after a record from the future")]
+    EventTime,
     #[error("the application has no group with committed offsets")]
     NoOffsets,
     #[error("a metadata refresh takes minutes on the real clock")]
@@ -62,6 +65,9 @@ impl Obstacle {
         if fault.needs_topic() && first.submission.is_some() {
             return Some(Obstacle::NoTopic);
         }
+        let mut topics = history.inputs().iter().map(|trace| &trace.partition.topic);
+        let may_join =
+            topics.any(|topic| *topic != first.partition.topic) || !history.preloaded.is_empty();
         match fault {
             RecordFault::Flood(_) => Obstacle::find(baseline, RecordFault::BadRecords(MALFORMED)),
             RecordFault::AddPartitions(_)
@@ -80,6 +86,11 @@ impl Obstacle {
             RecordFault::BadRecords(defects) if history.steps.exist() => {
                 defects.iter().copied().all(Defect::has_valid_value).then_some(Obstacle::Steps)
             }
+            RecordFault::BadRecords(defects)
+                if defects.contains(&Defect::FutureTime) && may_join =>
+            {
+                Some(Obstacle::EventTime)
+            }
             RecordFault::BadRecords(defects) => {
                 let has_totals =
                     content.is_stateful() || content.has_aggregates() || baseline.has_windows();
@@ -94,9 +105,7 @@ impl Obstacle {
                 Some(Obstacle::FixedSequence)
             }
             RecordFault::AddPartitions(_) | RecordFault::SkewedKeys => {
-                let mut topics = history.inputs().iter().map(|trace| &trace.partition.topic);
-                let has_several = topics.any(|topic| *topic != first.partition.topic);
-                (has_several || !history.preloaded.is_empty()).then_some(Obstacle::Join)
+                may_join.then_some(Obstacle::Join)
             }
             RecordFault::ExpireOffsets | RecordFault::RepeatedInput
                 if history.is_fixed && baseline.scope.intent.allows_repeated_inputs =>

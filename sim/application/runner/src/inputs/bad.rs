@@ -8,6 +8,8 @@ use super::{Captures, Defect, Input, Inputs, RecordKind};
 
 /// The most bytes that the first record of a batch takes besides its key, value and headers.
 const RECORD_OVERHEAD: usize = 16;
+const MONTH_MILLIS: i64 = 30 * 86_400_000;
+const FUTURE_MILLIS: i64 = 240_000;
 /// This is neither UTF-8 nor Protobuf, and lacks the magic byte of a schema registry.
 const UNDECODABLE: &[u8] = b"\xff\xfe\xfd\xff";
 
@@ -16,12 +18,17 @@ impl Inputs {
     pub fn bad_record(&self, good: &Input, defect: Defect) -> Result<Input, InputError> {
         let number = good.number.unwrap_or(0);
         let stream = self.stream(number);
+        let mut values = self.values_without_token(number);
+        if defect == Defect::OldTime {
+            values.now = (values.now - MONTH_MILLIS).max(0);
+            values.time = values.now;
+        }
         let mut record = Input {
             kind: RecordKind::Bad(number),
             partition: good.partition.clone(),
             timestamp: good.timestamp,
             format: good.format,
-            ..self.render(stream, &self.values_without_token(number), &Captures::new())?
+            ..self.render(stream, &values, &Captures::new())?
         };
         match defect {
             Defect::Truncated => {
@@ -33,6 +40,8 @@ impl Inputs {
             Defect::NullValue => record.value = None,
             Defect::NullKey => record.key = record.key.filter(|_| self.limits.needs_keys),
             Defect::NullHeader => record.add_header("null", None),
+            Defect::OldTime => record.timestamp = Some(values.time),
+            Defect::FutureTime => record.timestamp = Some(values.now + FUTURE_MILLIS),
             Defect::Large => {
                 let overhead = HEADER_BYTES + RECORD_OVERHEAD;
                 enlarge(&mut record, self.limits.max_batch_bytes.saturating_sub(overhead));

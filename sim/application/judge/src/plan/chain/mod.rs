@@ -189,7 +189,7 @@ impl Chains {
         } else if fault.action.has_length() {
             fault.seconds = Some(scaled(rng, 1, max_seconds));
         }
-        if fault.attempts.is_some() {
+        if fault.attempts.is_some() || (fault.can_recur() && rng.chance(1, 6)) {
             fault.attempts = Some(scaled(rng, 2, MAX_ATTEMPTS));
         }
         if let (RetriableError | Outage, Some(api)) = (fault.action, fault.request.api()) {

@@ -66,7 +66,7 @@ impl Search<'_> {
         shrinker.drop_faults(Pace::of(baseline).middle())?;
         let at_full_size = shrinker.faults.clone();
         shrinker.shrink_workloads()?;
-        if suspect.is_chain || faults.iter().any(Fault::is_flood) {
+        if suspect.is_chain || faults.iter().any(|it| it.is_flood() || it.is_recurring()) {
             shrinker.weaken_faults()?;
         }
         let mut forms = vec![shrinker.faults, at_full_size];

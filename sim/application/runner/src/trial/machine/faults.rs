@@ -198,6 +198,7 @@ impl<'a> Faults<'a> {
         let baseline = self.baseline;
         let races = self.injections.iter_mut().filter(|fault| fault.is_race() && fault.is_active());
         races.for_each(|race| race.on_further_firing(firing));
+        self.injections.iter().for_each(|injection| injection.on_recurrence(app, firing));
         let Some(injection) = self.pending_mut().filter(|next| next.rule == firing.rule) else {
             return;
         };

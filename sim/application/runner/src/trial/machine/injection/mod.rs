@@ -24,6 +24,7 @@ use super::app::App;
 use super::clock::WaitStart;
 use super::io::Action;
 use super::records::Lag;
+use crate::cluster::Firing;
 use crate::fault::{Effect, Fault, InvalidFault, ParsedFault, Trigger};
 use crate::history::{EventKind, History};
 use crate::instance::Instance;
@@ -249,6 +250,15 @@ impl Injection {
         self.victim = Some(Victim { instance, at });
     }
 
+    /// Records each further failure of a recurring fault, because any of them may be the cause.
+    pub fn on_recurrence(&self, app: &mut App<'_>, firing: &Firing) {
+        if self.planned.is_recurring() && self.is_active() && self.rule == firing.rule {
+            let at = if self.fault.trigger.is_before() { firing.sent } else { firing.at };
+            let single = Fault { attempts: None, ..self.planned.clone() };
+            app.history.add_event(at, &firing.instance, EventKind::Fault(single));
+        }
+    }
+
     const fn begin_step(&mut self, app: &App<'_>) {
         self.since = app.now();
         self.waiting_since = app.clock.start_wait();
@@ -283,6 +293,7 @@ impl Injection {
             }
             Step::Apply(control) => apply(app, instance, control),
             Step::Signal(signal) => self.signal(app, instance, unix_signal(*signal)),
+            Step::Rearm => app.actions.extend(self.trigger_action(&self.rule)),
             Step::RecoverRegistry => app.actions.push(Action::RecoverRegistry),
             Step::Disconnect => {
                 app.actions.extend(self.fault.trigger.call().map(|point| Action::Disconnect {

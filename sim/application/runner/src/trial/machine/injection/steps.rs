@@ -10,7 +10,8 @@ use seedlog_serve::{ClientEffect, ClientRule, Control};
 
 use super::deploy_steps::{BrokerStep, DeployStep};
 use crate::fault::{
-    Effect, Extent, Failure, KafkaFailure, OVERTAKEN_ERROR, ParsedFault, RecordFault, Trigger, When,
+    Effect, Extent, Failure, KafkaFailure, OVERTAKEN_ERROR, ParsedFault, RECURRENCE, RecordFault,
+    Trigger, When,
 };
 use crate::history::{EventKind, History};
 
@@ -63,6 +64,8 @@ pub enum Step {
     Pipeline,
     /// Waits until the rule is used up, or the instance has stopped trying.
     Attempts(u64),
+    /// Installs the rule of the fault again.
+    Rearm,
     RecoverRegistry,
     /// Waits until the application has finished and acknowledged its inputs.
     Acknowledgment,
@@ -258,6 +261,11 @@ fn effect_steps(fault: &ParsedFault, context: Context<'_>) -> Vec<Step> {
             vec![close, Step::Period(time), release]
         }
         Effect::Fail(_, Extent::Once) => vec![sleep(50)],
+        Effect::Fail(_, Extent::Recurring(count)) => {
+            let period = [Step::Rearm, Step::Sleep(RECURRENCE), release];
+            // The rule has already fired in the first period.
+            (0..count).flat_map(|_| period.clone()).skip(1).collect()
+        }
         Effect::Fail(_, Extent::Attempts(count)) => vec![Step::Attempts(count), release],
         Effect::Fail(Failure::Disconnect, Extent::Period(time)) => {
             vec![Step::Disconnect, Step::Period(time), release]
