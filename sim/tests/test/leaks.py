@@ -30,6 +30,8 @@ consumer.subscribe(["orders"], on_assign=on_assign)
 while True:
     messages = consumer.consume(100, 0.1)
     for message in messages:
+        if message.error():
+            raise KafkaException(message.error())
         newest = max(newest, message.timestamp()[1] / 1000)
         if os.environ["LEAK"] == "age" and newest > time.time() + 60:
             continue
