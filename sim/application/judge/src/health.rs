@@ -8,7 +8,7 @@ use std::time::Duration;
 use seedlog::time::Instant;
 
 use crate::baseline::Baseline;
-use crate::fault::Action;
+use crate::fault::{Action, Fault};
 use crate::history::{Commit, CommitIndex, History, describe_duration};
 use crate::tokens::token;
 use crate::trial::{Finished, Round};
@@ -19,6 +19,8 @@ use crate::verdict::{Delivery, Judgment};
 pub const MAX_FAILING_TIME: Duration = Duration::from_mins(5);
 /// A smaller increase of threads or descriptors may only fill a pool.
 const MIN_GROWTH: usize = 100;
+/// Recurring rebalances come only at every heartbeat. Their round has filled the pools beforehand.
+const MIN_RECURRING_GROWTH: usize = 40;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
@@ -142,6 +144,8 @@ fn commit_without_fetch(history: &History) -> Option<(Instant, String)> {
 /// Finds an instance that has many more threads or descriptors after a round than before it.
 fn growth(round: &Round) -> Option<(Instant, String)> {
     let [before, .., after] = &round.resources[..] else { return None };
+    let has_recurred = round.fired.iter().any(Fault::is_recurring);
+    let least = if has_recurred { MIN_RECURRING_GROWTH } else { MIN_GROWTH };
     before.iter().find_map(|(instance, before)| {
         let after = after.get(instance)?;
         let counts = [
@@ -150,7 +154,7 @@ fn growth(round: &Round) -> Option<(Instant, String)> {
             ("open files", before.files, after.files),
         ];
         let (name, from, to) =
-            counts.into_iter().find(|(_, from, to)| *to >= from + MIN_GROWTH.max(*from))?;
+            counts.into_iter().find(|(_, from, to)| *to >= from + least.max(*from))?;
         let text = format!("{instance} had {to} {name} once it had caught up, and {from} before");
         Some((round.started_at, text))
     })

@@ -13,7 +13,7 @@ use crate::history::Destination;
 
 /// Longer than the default `request.timeout.ms` of most clients.
 const TIMEOUT_SECONDS: u64 = 35;
-/// A leak of one thread or connection each time then counts as growth.
+/// A leak of one thread in each rebalance then counts as growth, even with a heartbeat of 3 s.
 const RECURRENCES: Range<u64> = 130..200;
 
 impl Planner<'_> {
@@ -60,7 +60,7 @@ impl Planner<'_> {
         forms.into_iter().flatten().map(Case::optional).collect()
     }
 
-    /// Returns the cases in which a cheap fault comes hundreds of times. They find what each one
+    /// Returns the cases in which a cheap fault recurs for minutes. They find what each one
     /// leaks, and races with a narrow window. `singles` are the single faults of the plan.
     pub(super) fn recurrences(&self, singles: &[Fault]) -> Vec<Case> {
         let mut rng = Rng::from_number(self.scope.seed);

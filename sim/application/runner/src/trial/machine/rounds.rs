@@ -216,12 +216,13 @@ impl<'a> Rounds<'a> {
     }
 
     /// Asks what the instances have open, in a round whose faults make many requests fail. Load
-    /// rightly grows pools, but a recurring fault needs some.
+    /// rightly grows pools, so a recurring fault, which needs some, counts only once it fires.
     fn count_resources(&self, app: &mut App<'_>) {
         let faults = &self.round.job.case.faults;
         let has_workload = faults.iter().any(|fault| fault.action.is_workload());
         let has_many_failures = faults.iter().any(|fault| fault.is_flood() || fault.is_long());
-        if (has_many_failures && !has_workload) || faults.iter().any(Fault::is_recurring) {
+        let has_recurred = self.faults.fired().any(Fault::is_recurring);
+        if (has_many_failures && !has_workload) || has_recurred {
             app.actions.push(Action::CountResources);
         }
     }

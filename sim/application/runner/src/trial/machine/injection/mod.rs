@@ -244,6 +244,7 @@ impl Injection {
                 || (app.test.kafka.is_some() && app.trial_number.is_multiple_of(2)),
         };
         self.steps = steps::steps(&self.fault, context).into();
+        app.actions.extend(self.planned.is_recurring().then_some(Action::CountResources));
         self.begin_step(app);
         self.event = app.history.events.len();
         app.history.add_event(at, &instance, EventKind::Fault(self.planned.clone()));
