@@ -481,6 +481,7 @@ pub fn plan_scope() -> Scope {
         skipped: Vec::new(),
         skips_long_faults: false,
         skips_chains: false,
+        earlier_searches: 0,
         event_types: Vec::new(),
         impossible: Vec::new(),
         shard: Shard::new(0, 1),

@@ -43,6 +43,8 @@ pub struct Scope {
     pub event_types: Vec<String>,
     pub shard: Shard,
     pub seed: u64,
+    /// The number of searches that this one continues. Each has the same plan, and other chains.
+    pub earlier_searches: u16,
 }
 
 impl Scope {

@@ -159,10 +159,7 @@ impl Search<'_> {
     /// Plans the faults, and says how long they take.
     pub(super) fn plan(&self, baseline: &Baseline, speed: u32) -> Plan {
         let test = self.context.test;
-        let mut scope = self.scope();
-        // A search that continues another draws other chains.
-        scope.seed ^= test.resume.as_ref().map_or(0, |resume| u64::from(resume.searches) << 48);
-        let mut plan = Plan::new(baseline, &scope);
+        let mut plan = Plan::new(baseline, &self.scope());
         plan.share_restarts();
         plan.omitted.extend(self.omitted_on_kafka());
         plan.omitted.extend(self.omitted_partitions(&plan));

@@ -358,7 +358,9 @@ impl Search<'_> {
         results.undecided.extend(dismissed.limits.into_iter().map(|limit| limit.undecided));
         let named = if test.names_classes() { &test.classes[..] } else { &[] };
         let next = resume.after(&results.coverage, planned, named);
-        if next.has_finished_case() && (self.console.is_interrupted)() {
+        // A continued search draws other chains, so it could hold despite a bug from one of these.
+        let has_bug = results.findings.iter().any(|finding| finding.reruns.reproduced > 0);
+        if next.has_finished_case() && !has_bug && (self.console.is_interrupted)() {
             let started = SystemTime::now() - self.started.elapsed();
             results.resume = Some(next.for_files(test.installed_files(Some(started))));
         }

@@ -126,6 +126,7 @@ impl Search<'_> {
             skipped: self.skipped.actions.clone(),
             skips_long_faults: self.skipped.long_faults,
             skips_chains: self.skipped.chains,
+            earlier_searches: self.context.test.resume.as_ref().map_or(0, |it| it.searches),
             impossible: self.impossible_actions(),
             event_types: (0..count).map(|input| inputs.event_type_of(input)).collect(),
             shard: test.shard,

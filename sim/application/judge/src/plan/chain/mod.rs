@@ -75,7 +75,9 @@ impl Chains {
         Chains {
             pool: Pool::new(planner, singles),
             shapes: Shapes::new(planner),
-            rng: Rng::from_number(scope.seed ^ (scope.shard.index << 32)),
+            rng: Rng::from_number(
+                scope.seed ^ (scope.shard.index << 32) ^ (u64::from(scope.earlier_searches) << 48),
+            ),
             drawn: BTreeSet::new(),
             avoided: Vec::new(),
         }
