@@ -14,7 +14,7 @@ ACTIONS = {
         "committed-transactions",
     },
     "deploys": {"terminate", "join", "rolling-replacement", "scale-out-and-in", "broker-restart"},
-    "bad-records": {"malformed-record", "empty-record", "null-record"},
+    "bad-records": {"malformed-record", "empty-record", "null-record", "skewed-timestamps"},
     "operations": {"add-partitions", "compacted-input", "aborted-transactions"},
 }
 # Every program would repeat records: it starts at the earliest offset, and does not deduplicate.
