@@ -1,7 +1,7 @@
 """A service whose mistake LEAK names.
 
 It keeps files or permits after a malformed record, or threads after a rebalance. With "age", it
-rejects every record after one from the future.
+drops the records that follow one from the future.
 """
 
 import contextlib

@@ -345,6 +345,7 @@ impl Search<'_> {
             self.examine_all(&mut exploration, suspects, &mut failures)?;
         }
         self.reduce_pending(baseline, &exploration.coverage, &mut failures)?;
+        let has_bug = failures.has_bug();
         let Failures { findings, dismissed, .. } = failures;
         results.findings = findings;
         results.findings.compact_sort_by_key(|finding| finding.reruns.reproduced == 0);
@@ -358,8 +359,7 @@ impl Search<'_> {
         results.undecided.extend(dismissed.limits.into_iter().map(|limit| limit.undecided));
         let named = if test.names_classes() { &test.classes[..] } else { &[] };
         let next = resume.after(&results.coverage, planned, named);
-        // A continued search draws other chains, so it could hold despite a bug from one of these.
-        let has_bug = results.findings.iter().any(|finding| finding.reruns.reproduced > 0);
+        // A continued search draws other chains, so it could miss a bug that a chain has found.
         if next.has_finished_case() && !has_bug && (self.console.is_interrupted)() {
             let started = SystemTime::now() - self.started.elapsed();
             results.resume = Some(next.for_files(test.installed_files(Some(started))));

@@ -206,8 +206,7 @@ impl<'a> Faults<'a> {
             injection.let_pass(app);
             self.waiting_since = app.clock.start_wait();
         } else {
-            let at = if injection.fault.trigger.is_before() { firing.sent } else { firing.at };
-            injection.fire(app, &firing.instance, at, firing.broker);
+            injection.fire(app, &firing.instance, injection.time_of(firing), firing.broker);
             self.bursts_since_firing = 0;
         }
     }

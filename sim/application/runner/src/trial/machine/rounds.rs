@@ -216,7 +216,8 @@ impl<'a> Rounds<'a> {
     }
 
     /// Asks what the instances have open, in a round whose faults make many requests fail. Load
-    /// rightly grows pools, so a recurring fault, which needs some, counts only once it fires.
+    /// rightly grows pools. A recurring fault runs under load, so its first count waits until it
+    /// fires.
     fn count_resources(&self, app: &mut App<'_>) {
         let faults = &self.round.job.case.faults;
         let has_workload = faults.iter().any(|fault| fault.action.is_workload());

@@ -251,12 +251,16 @@ impl Injection {
         self.victim = Some(Victim { instance, at });
     }
 
+    /// Returns when its rule has hit a request or a response.
+    pub fn time_of(&self, firing: &Firing) -> Instant {
+        if self.fault.trigger.is_before() { firing.sent } else { firing.at }
+    }
+
     /// Records each further failure of a recurring fault, because any of them may be the cause.
     pub fn on_recurrence(&self, app: &mut App<'_>, firing: &Firing) {
         if self.planned.is_recurring() && self.is_active() && self.rule == firing.rule {
-            let at = if self.fault.trigger.is_before() { firing.sent } else { firing.at };
             let single = Fault { attempts: None, ..self.planned.clone() };
-            app.history.add_event(at, &firing.instance, EventKind::Fault(single));
+            app.history.add_event(self.time_of(firing), &firing.instance, EventKind::Fault(single));
         }
     }
 
