@@ -1,139 +1,121 @@
-"""Runs `sim test` on the forms of a bug."""
+"""Installs the releases of a bug, and runs `sim test` on them."""
 
 import json
-import os
-import shlex
 import shutil
 import subprocess
-import sys
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
-from bugs import DIRECTORY, FORMS, ROOT, Attempt, Bug, Outcome, ReportError, is_other_bug
+from results import BUGS, DIRECTORY, ROOT, Attempt, Bug, Entry, ReportError
 
 WORK = ROOT / "target" / "bug-report"
-SEARCH_PATH = os.pathsep.join([str(WORK / "venv" / "bin"), *os.get_exec_path()])
 VERDICT_EXIT_CODES = (0, 1, 3)
 
 
 @dataclass(frozen=True)
-class Finding:
-    outcome: Outcome
-    replay: str
+class Search:
+    title: str
+    options: tuple[str, ...]
+    # The further options that stop at the first bug, and those that list all.
+    first_bug: tuple[str, ...] = ("--fail-fast",)
+    all_bugs: tuple[str, ...] = ()
+    # The options that a replay needs too.
+    replay: tuple[str, ...] = ()
+    # The commit of the program, if it is not that of the checkout.
+    commit: str | None = None
 
 
-@dataclass(frozen=True)
-class Report:
-    outcome: Outcome
-    findings: list[Finding]
+# One job uses one core, so this is ten minutes of CPU time on an idle machine.
+TEN_MINUTES = ("--jobs", "1", "--budget", "10m")
+SEARCHES = {
+    "default": Search("Default budget", ("--jobs", "1")),
+    "long": Search("Ten minutes", TEN_MINUTES),
+    "d4085b1c": Search(
+        "Ten minutes with `d4085b1c`",
+        (*TEN_MINUTES, "--isolate"),
+        first_bug=(),
+        all_bugs=("--keep-going",),
+        replay=("--isolate",),
+        commit="d4085b1c",
+    ),
+}
 
 
-@dataclass(frozen=True)
-class Runner:
-    sim: Path
-    commit: str
+def install(bug: Bug, version: str) -> Path:
+    release = WORK / "releases" / f"{bug.id}-{version}"
+    if not bug.installer:
+        if not release.is_dir():
+            raise ReportError(f"no registry has it: put your build of {version} into {release}")
+        return release
+    packages = bug.packages_of(version)
+    if subprocess.call([DIRECTORY / "install", release, BUGS / bug.id, bug.installer, *packages]):
+        raise ReportError(f"cannot install {' '.join(packages)}")
+    return release
 
-    def test_form(self, bug: Bug, form: str) -> Attempt:
-        """Searches one form of a re-creation."""
-        return {form: self.test(bug, form, prepare(bug)).outcome}
 
-    def test_trigger(self, bug: Bug) -> Attempt:
-        """Replays the trigger of a bug on both releases."""
-        directory = prepare(bug)
-        shutil.copy(bug.trigger, directory / "trigger.toml")
-        return {
-            form: self.test(bug, form, directory, ["--replay", "trigger.toml"]).outcome
-            for form in FORMS
-        }
+class Checkout:
+    """A copy of the files of a bug, in which the link `release` leads to one of its releases."""
 
-    def search(self, bug: Bug, options: Sequence[str]) -> Attempt:
+    def __init__(self, sim: Path, bug: Bug) -> None:
+        self.sim = sim
+        self.bug = bug
+        self.releases = {version: install(bug, version) for version in (bug.affected, bug.fixed)}
+        prefix = f"{bug.id}-{time.strftime('%m%d-%H%M')}-"
+        # It is outside this repository, which `sim test` would take for that of the service.
+        self.logs = Path(tempfile.mkdtemp(prefix=prefix))
+        self.directory = self.logs / "service"
+        shutil.copytree(BUGS / bug.id, self.directory, ignore=shutil.ignore_patterns("bug.toml"))
+
+    def run(self, version: str, options: Sequence[str]) -> Path:
+        """Returns the file with what `sim test` has printed on its standard output."""
+        link = self.directory / "release"
+        link.unlink(missing_ok=True)
+        link.symlink_to(self.releases[version])
+        output = Path(tempfile.mkdtemp(prefix=f"{version}-", dir=self.logs)) / "stdout"
+        errors = output.with_name("stderr")
+        with output.open("w") as stdout, errors.open("w") as stderr:
+            command = [str(self.sim), "test", *options]
+            code = subprocess.call(command, cwd=self.directory, stdout=stdout, stderr=stderr)
+        if code not in VERDICT_EXIT_CODES:
+            raise ReportError(f"sim test exited with {code}: see {errors}")
+        return output
+
+    def test(self, version: str, options: Sequence[str]) -> dict[str, Any]:
+        output = self.run(version, ["--json", *options])
+        result: dict[str, Any] = json.loads(output.read_text())
+        output.with_name("report.txt").write_text(result["text"])
+        return result
+
+    def attempt(self, search: Search, commit: str) -> Attempt:
         """Searches the affected release for a failure that the fixed release does not have.
 
-        Only a search that has stopped at another bug is repeated without `--fail-fast`.
+        To save time, the search first stops at its first bug. It is repeated with its whole budget
+        only if that is another bug than the reported one.
         """
-        attempt: Attempt = {}
-        try:
-            for attempt in self.attempts(bug, options):
-                if "fixed" in attempt and attempt["fixed"].verdict == "held":
-                    break
-        except ReportError as error:
-            if not attempt:
-                raise
-            # The verdict of a first attempt must not be lost.
-            print(f"{bug.id}: {error}", file=sys.stderr)
+        attempt = self.search(search, search.first_bug, commit)
+        if attempt.entries and not attempt.catch:
+            return self.search(search, search.all_bugs, commit)
         return attempt
 
-    def attempts(self, bug: Bug, options: Sequence[str]) -> Iterator[Attempt]:
-        """Yields the result so far after each run of `sim test`."""
-        directory = prepare(bug)
-        report = self.test(bug, "buggy", directory, [*options, "--fail-fast"])
-        yield {"buggy": report.outcome}
-        yield from self.replay_findings(bug, directory, report)
-        if report.outcome.verdict == "violated":
-            report = self.test(bug, "buggy", directory, options)
-            yield from self.replay_findings(bug, directory, report)
-
-    def replay_findings(self, bug: Bug, directory: Path, report: Report) -> Iterator[Attempt]:
-        for finding in report.findings:
-            if not is_other_bug(bug, finding.outcome):
-                fixed = self.test(bug, "fixed", directory, ["--replay", finding.replay])
-                yield {"buggy": finding.outcome, "fixed": fixed.outcome}
-
-    def test(self, bug: Bug, form: str, directory: Path, options: Sequence[str] = ()) -> Report:
-        arguments = shlex.split(bug.command_for(form))
-        if "--replay" in options:
-            arguments = arguments[arguments.index("--") :]
-        logs = Path(tempfile.mkdtemp(prefix=f"{form}-", dir=directory / "logs"))
-        with (logs / "stderr.log").open("w") as stderr:
-            process = subprocess.run(
-                [self.sim, "test", "--json", *options, *arguments],
-                cwd=directory,
-                env=os.environ | {"PATH": SEARCH_PATH},
-                stdout=subprocess.PIPE,
-                stderr=stderr,
-                check=False,
-            )
-        if process.returncode not in VERDICT_EXIT_CODES or not process.stdout:
-            raise ReportError(f"sim test exited with {process.returncode}: see {logs}/stderr.log")
-        (logs / "result.json").write_bytes(process.stdout)
-        result = json.loads(process.stdout)
-        (logs / "result.txt").write_text(result["text"])
-        outcome = Outcome(
-            command=bug.command_for(form),
-            commit=self.commit,
-            verdict=result["verdict"],
-            kind=result.get("kind"),
-            cause=result.get("cause"),
-            summary=result["summary"].replace(f"{ROOT}/", ""),
-            seconds=result["seconds"],
-        )
-        findings = []
+    def search(self, search: Search, options: Sequence[str], commit: str) -> Attempt:
+        result = self.test(self.bug.affected, [*search.options, *options])
+        entries = []
         for found in [result, *result["further"]]:
             if found.get("reproduced") and found.get("replay"):
-                own_outcome = replace(
-                    outcome,
-                    kind=found["kind"],
-                    cause=found["cause"],
-                    summary=found["summary"].replace(f"{ROOT}/", ""),
-                    seconds=found["found_after_ms"] / 1000,
-                )
-                findings.append(Finding(own_outcome, found["replay"]))
-        return Report(outcome, findings)
+                entry = Entry(found["kind"], found["cause"], found["found_after_ms"] / 1000)
+                if self.bug.can_be(entry.kind, entry.cause):
+                    replay = [*search.replay, "--replay", found["replay"]]
+                    entry = replace(entry, fixed=self.test(self.bug.fixed, replay)["verdict"])
+                entries.append(entry)
+        summary = result["summary"].replace(f"{ROOT}/", "")
+        return Attempt(commit, result["verdict"], summary, result["seconds"], entries)
 
-
-def prepare(bug: Bug) -> Path:
-    """Returns a new copy of the programs, in which the replay files of a run keep working."""
-    if not shutil.which(bug.needs, path=SEARCH_PATH):
-        raise ReportError(f"{bug.needs} is missing: install it, or add it to PATH")
-    directory = Path(tempfile.mkdtemp(prefix=f"{bug.id}-{time.strftime('%m%d-%H%M')}-", dir=WORK))
-    shutil.copytree(DIRECTORY / "programs", directory, dirs_exist_ok=True)
-    (directory / "logs").mkdir()
-    for form in FORMS if bug.packages else ():
-        packages = [package.replace("{version}", bug.version(form)) for package in bug.packages]
-        command = [f"{DIRECTORY}/install", bug.release(form), f"released/{bug.program}", *packages]
-        if subprocess.call(command, cwd=directory, env=os.environ | {"PATH": SEARCH_PATH}):
-            raise ReportError(f"cannot install {' '.join(packages)}")
-    return directory
+    def try_releases(self) -> str:
+        """Returns what each release does with a few inputs and no faults."""
+        return "\n".join(
+            f"{version}:\n{self.run(version, ['--try']).read_text()}" for version in self.releases
+        )

@@ -1,115 +1,85 @@
-"""Tests the report script without running a program."""
+"""Tests the report script with a program that stands in for `sim`."""
 
+import json
+import sys
 from dataclasses import replace
-from itertools import product
 from pathlib import Path
 
-from bug_report import REPORT, RESULTS, plan_default
-from bugs import (
-    CURRENT,
-    FIRST,
-    FORMS,
-    TRIGGER,
-    Attempt,
-    Outcome,
-    read_bugs,
-    read_results,
-    status,
-    store,
-)
+import pytest
+
+import runner
+from bug_report import REPORT, RESULTS
 from render import render
+from results import Attempt, Entry, ReportError, read_bugs, read_results, store
+from runner import SEARCHES, Checkout
 
-BUG = read_bugs()[0]
+BUG = replace(read_bugs()[0], kind="lost", fails_as="", fails_with="", installer="")
 
-
-def attempt(**verdicts: str) -> Attempt:
-    return {
-        form: Outcome(BUG.command_for(form), "0000000", verdict, None, None, "", 1)
-        for form, verdict in verdicts.items()
-    }
-
-
-def test_a_bug_is_caught_only_if_it_fails_and_its_fix_holds() -> None:
-    for buggy, fixed in product(["held", "violated", "undecided"], repeat=2):
-        is_caught = status(BUG, attempt(buggy=buggy, fixed=fixed)) == "caught"
-        assert is_caught == (buggy == "violated" and fixed == "held")
-    assert status(BUG, attempt(buggy="violated")) == "incomplete"
-
-
-def test_the_first_attempt_is_kept(tmp_path: Path) -> None:
-    path = tmp_path / "results.json"
-    path.write_text("{}")
-    for verdict in ("held", "undecided", "violated"):
-        store(path, BUG, CURRENT, attempt(buggy=verdict))
-    expected = {FIRST: attempt(buggy="held"), CURRENT: attempt(buggy="violated")}
-    assert read_results(path) == {BUG.id: expected}
+# The replay `removed.toml` holds on the fixed release, and every other replay fails.
+SIM = """
+import json, os, sys
+release = os.path.basename(os.readlink("release"))
+if "--replay" in sys.argv:
+    holds = sys.argv[-1] == "removed.toml" and release.endswith(FIXED)
+    print(json.dumps({"verdict": "held" if holds else "violated", "text": ""}))
+    sys.exit()
+assert release.endswith(AFFECTED)
+found = [
+    {"kind": kind, "cause": "hang", "replay": replay, "reproduced": 1, "found_after_ms": 2000}
+    for kind, replay in (FINDINGS[:1] if "--fail-fast" in sys.argv else FINDINGS)
+]
+result = {"verdict": "violated" if found else "held", "summary": "", "seconds": 3, "text": ""}
+print(json.dumps(result | (found[0] if found else {}) | {"further": found[1:]}))
+"""
 
 
-def test_a_search_of_a_release_replaces_both_forms_and_only_a_default_one_is_the_first(
-    tmp_path: Path,
+@pytest.mark.parametrize(
+    ("findings", "status"),
+    [
+        ([], "missed"),
+        ([("lost", "removed.toml")], "caught"),
+        ([("lost", "remains.toml")], "other bugs"),
+        ([("stuck", "removed.toml")], "other bugs"),
+        ([("lost", "remains.toml"), ("stuck", "remains.toml"), ("lost", "removed.toml")], "caught"),
+    ],
+)
+def test_a_bug_is_caught_if_an_entry_has_its_symptom_and_the_fix_removes_that_entry(
+    findings: list[tuple[str, str]], status: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr(runner, "WORK", tmp_path)
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    for version in (BUG.affected, BUG.fixed):
+        (tmp_path / "releases" / f"{BUG.id}-{version}").mkdir(parents=True)
+    sim = tmp_path / "sim"
+    constants = json.dumps([BUG.affected, BUG.fixed, findings])
+    sim.write_text(f"#!{sys.executable}\nAFFECTED, FIXED, FINDINGS = {constants}\n{SIM}")
+    sim.chmod(0o755)
+    assert Checkout(sim, BUG).attempt(SEARCHES["default"], "0000000").status == status
+
+
+def test_a_missing_build_names_its_place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(runner, "WORK", tmp_path)
+    with pytest.raises(ReportError, match=f"releases/{BUG.id}-{BUG.affected}"):
+        Checkout(Path("sim"), BUG)
+
+
+def test_a_finding_needs_the_cause_that_tells_the_bug_from_another_of_its_release() -> None:
+    bug = replace(BUG, fails_with="stop-at-gap")
+    assert bug.can_be("lost", "stop-at-gap")
+    assert not bug.can_be("lost", "hang")
+
+
+def test_a_search_replaces_only_its_own_result(tmp_path: Path) -> None:
     path = tmp_path / "results.json"
     path.write_text("{}")
-    bug = replace(BUG, packages=["a"])
-    caught = attempt(buggy="violated", fixed="held")
-    missed = attempt(buggy="held")
-    store(path, bug, "seed 1", caught)
-    for result in (missed, caught, missed):
-        store(path, bug, CURRENT, result)
-    assert read_results(path) == {BUG.id: {"seed 1": caught, FIRST: missed, CURRENT: missed}}
-
-
-def test_the_first_attempt_of_a_held_out_bug_is_the_long_search(tmp_path: Path) -> None:
-    path = tmp_path / "results.json"
-    path.write_text("{}")
-    bug = replace(BUG, group="held-out", packages=["a"])
-    store(path, bug, CURRENT, attempt(buggy="undecided"))
-    store(path, bug, "seed 1", attempt(buggy="held"))
-    assert "| missed | missed |" in render([bug], read_results(path))
-
-
-def test_only_a_reachable_bug_counts_for_a_long_search() -> None:
-    caught = attempt(buggy="violated", fixed="held")
-    for trigger, total in ((caught, "**1 of 1**"), (attempt(buggy="held"), "**0 of 0**")):
-        text = render([BUG], {BUG.id: {TRIGGER: trigger, "seed 1": caught}})
-        assert f"| Caught | {total} |" in text
-
-
-def test_another_command_line_invalidates_only_the_current_result() -> None:
-    caught = attempt(buggy="violated", fixed="held")
-    results = {BUG.id: {FIRST: caught, CURRENT: caught}}
-    assert "| caught | caught |" in render([BUG], results)
-    assert "| caught | not run |" in render([replace(BUG, command="other")], results)
-
-
-def test_another_bug_does_not_count() -> None:
-    caught = attempt(buggy="violated", fixed="held")
-    text = render(
-        [replace(BUG, other_bug_at=["0000000"])], {BUG.id: {FIRST: caught, CURRENT: caught}}
-    )
-    assert "**0 of 1**" in text
-
-
-def test_a_release_must_fail_with_the_reported_kind_and_cause() -> None:
-    bug = replace(BUG, packages=["a"], kind="stuck", fails_with="stop-at-gap")
-    result = attempt(buggy="violated", fixed="held")
-    for kind, cause in product(["stuck", "lost"], ["stop-at-gap", "hang"]):
-        result["buggy"] = replace(result["buggy"], kind=kind, cause=cause)
-        is_reported = kind == "stuck" and cause == "stop-at-gap"
-        assert status(bug, result) == ("caught" if is_reported else "another bug")
-
-
-def test_identical_command_lines_run_once() -> None:
-    other = replace(BUG, id="other", buggy="other")
-    assert [run.bugs for run in plan_default([BUG, other], FORMS)] == [[BUG], [other], [BUG, other]]
-
-
-def test_only_the_affected_release_is_searched() -> None:
-    command = "--input orders -- {release}/service"
-    bug = replace(BUG, id="a", command=command, packages=["a@{version}"], affected="1", fixed="2")
-    assert bug.command_for("fixed") == "--input orders -- ../releases/a-2/service"
-    assert len(plan_default([bug], FORMS)) == 1
-    assert plan_default([bug], ["fixed"]) == []
+    missed = Attempt("0000000", "held", "", 1, [])
+    caught = Attempt("0000000", "violated", "", 1, [Entry("lost", "hang", 1, "held")])
+    for search, attempt in (("long", missed), ("default", missed), ("long", caught)):
+        store(path, BUG, search, attempt)
+    assert read_results(path) == {BUG.id: {"default": missed, "long": caught}}
+    text = render([BUG], read_results(path))
+    assert "| Default budget | **0 of 1** |" in text
+    assert "| Ten minutes | **1 of 1** |" in text
 
 
 def test_the_report_is_up_to_date() -> None:
