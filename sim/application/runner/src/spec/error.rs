@@ -104,8 +104,8 @@ pub enum SpecError {
     #[error("{}: has no [test] table; add one, or name the application after `--`", path.display())]
     NoTestTable { path: PathBuf },
     #[error(
-        "{}: its test file {} is not in or above its directory or the current one; correct \
-         the key test-file",
+        "{}: its test file {} is not found from its directory or the current one; run it from \
+         the directory of the test file, or correct the key test-file",
         replay.display(),
         name.display()
     )]

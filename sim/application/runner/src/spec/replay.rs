@@ -99,14 +99,17 @@ fn located(file: &Path) -> Option<PathBuf> {
 /// Looks for a test file from the directory of a replay file and from the current one, up to the
 /// root of their repositories. So a replay file can be moved, or downloaded from CI.
 ///
-/// The test of another service could hold although the bug is back, so only one file may match.
+/// The test of another service could hold although the bug is back, so only one file may match. For
+/// that reason, a name without a directory is not looked for higher up if there is no repository.
 fn find_test_file(replay: &Path, name: &Path) -> Result<PathBuf, SpecError> {
     let current = Path::new(".").canonicalize().unwrap_or_default();
     let beside = located(replay).and_then(|path| Some(path.parent()?.to_owned()));
     let is_explicit = name.starts_with(".") || name.starts_with("..");
     let mut directories = Vec::from_iter(beside.as_deref());
     for start in beside.iter().chain([&current]).filter(|_| !is_explicit) {
-        let root = repository_of(start).unwrap_or(Path::new("/"));
+        let has_directory = name.components().count() > 1;
+        let root =
+            repository_of(start).unwrap_or(if has_directory { Path::new("/") } else { start });
         directories.extend(start.ancestors().take_while(|parent| parent.starts_with(root)));
     }
     let found = directories.iter().filter_map(|directory| located(&directory.join(name)));

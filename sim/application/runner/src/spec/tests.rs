@@ -471,6 +471,10 @@ fn a_moved_replay_file_follows_its_test_file_and_keeps_its_faults() {
     std::fs::write(directory.join("seedlog.toml"), changed).unwrap();
     std::fs::create_dir(directory.join("replays")).unwrap();
     let path = directory.join("replays/true-1.toml");
+    // Without a repository, the file above may belong to another service.
+    std::fs::write(&path, &replay).unwrap();
+    assert!(Test::new(Some(&path), Spec::default()).unwrap_err().contains("is not found"));
+    std::fs::create_dir(directory.join(".git")).unwrap();
     for key in ["", "directory = '..'\n"] {
         std::fs::write(&path, replay.replace("[test]\n", &format!("[test]\n{key}"))).unwrap();
         let test = Test::new(Some(&path), Spec::default()).unwrap();
