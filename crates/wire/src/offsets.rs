@@ -1,6 +1,7 @@
 //! ListOffsets (2), DeleteRecords (21) and OffsetForLeaderEpoch (23).
 
 use kafka_protocol::messages as wire;
+use seedlog::error::ErrorCode;
 use seedlog::message::offsets::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeletedRecords, EpochEnd,
     EpochPartition, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListedOffset,
@@ -43,7 +44,16 @@ topics!(ListOffsetsPartition = wire::list_offsets_request::ListOffsetsTopic { na
 / wire::list_offsets_request::ListOffsetsPartition {
     partition = partition_index, current_leader_epoch = current_leader_epoch [4], spec = timestamp,
 });
-fields!(ListOffsetsResponse = wire::ListOffsetsResponse { partitions = topics });
+fields!(ListOffsetsResponse = wire::ListOffsetsResponse {
+    partitions = topics,
+} then |out, version| {
+    // Clients know this error only from version 5 (KIP-207).
+    for partition in out.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+        if version < 5 && partition.error_code == ErrorCode::OffsetNotAvailable.code() {
+            partition.error_code = ErrorCode::LeaderNotAvailable.code();
+        }
+    }
+});
 topics!(ListedOffset = wire::list_offsets_response::ListOffsetsTopicResponse { name, partitions }
 / wire::list_offsets_response::ListOffsetsPartitionResponse {
     partition = partition_index, error = error_code, timestamp = timestamp, offset = offset,

@@ -11,8 +11,11 @@ mod transactions;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use proptest::prelude::*;
-use seedlog::ids::{NodeId, TopicRef, Uuid};
+use seedlog::ids::{LeaderEpoch, NodeId, TopicRef, Uuid};
 use seedlog::message::metadata::{MetadataRequest, MetadataResponse};
+use seedlog::message::offsets::{
+    ListOffsetsPartition, ListOffsetsResponse, ListedOffset, OffsetSpec,
+};
 
 use super::table::{BROKER, CONTROLLER, Row};
 use super::*;
@@ -147,6 +150,23 @@ fn every_supported_response_version_round_trips() {
 }
 
 /// Consumers that subscribe to all topics exclude these.
+#[test]
+fn an_old_client_gets_another_error_for_an_offset_that_is_not_available() {
+    let listed = |error| {
+        let request = ListOffsetsPartition {
+            topic: TopicRef::Name("orders".into()),
+            partition: 0,
+            current_leader_epoch: LeaderEpoch::NONE,
+            spec: OffsetSpec::Latest,
+        };
+        let partitions = vec![ListedOffset::refused(&request, error)];
+        Response::ListOffsets(ListOffsetsResponse { partitions })
+    };
+    let sent = listed(ErrorCode::OffsetNotAvailable);
+    assert_eq!(over_the_wire(4, &sent), listed(ErrorCode::LeaderNotAvailable));
+    assert_eq!(over_the_wire(5, &sent), sent);
+}
+
 #[test]
 fn topics_that_coordinators_keep_their_state_in_are_marked_as_internal() {
     let (sample, _) = responses::RESPONSES
