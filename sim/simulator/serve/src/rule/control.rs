@@ -27,9 +27,14 @@ pub enum Control {
     },
     CrashBroker(u32),
     StartBroker(u32),
+    /// Starts a stopped broker at new ports. Its old ones refuse connections from then on.
+    StartBrokerElsewhere(u32),
     /// Cuts the links between a broker and the other brokers.
     CutReplication(u32),
     HealReplication(u32),
+    /// Cuts a broker off from the other brokers and the controllers. Clients still reach it.
+    StrandBroker(u32),
+    ReconnectBroker(u32),
     ElectPreferredLeader {
         topic: String,
         partition: i32,
@@ -82,6 +87,7 @@ pub struct ClientRule {
 pub enum ClientEffect {
     Hold,
     Delay(Duration),
+    Throttle(Duration),
     Close,
     Error(ErrorCode),
     MoveLeader,
@@ -126,6 +132,7 @@ impl ClientRule {
         match self.effect {
             ClientEffect::Hold => RuleEffect::Hold,
             ClientEffect::Delay(time) => RuleEffect::Delay(time),
+            ClientEffect::Throttle(time) => RuleEffect::Throttle(time),
             ClientEffect::Close => RuleEffect::Close,
             ClientEffect::Error(error) => RuleEffect::Error(error),
             ClientEffect::MoveLeader => named(FaultKind::LeaderElection),
@@ -209,6 +216,9 @@ impl Control {
             | Control::AddPartitions { .. }
             | Control::CutReplication(_)
             | Control::HealReplication(_)
+            | Control::StrandBroker(_)
+            | Control::ReconnectBroker(_)
+            | Control::StartBrokerElsewhere(_)
             | Control::ElectPreferredLeader { .. } => return Command::Action(self.to_string()),
         };
         Command::Rule(Box::new(Rule { text: self.to_string(), ..rule }))
@@ -236,6 +246,7 @@ impl Display for ClientRule {
         let effect = match self.rule_effect() {
             RuleEffect::Hold => "hold".into(),
             RuleEffect::Delay(time) => format!("delay {}", print_duration(time)),
+            RuleEffect::Throttle(time) => format!("throttle {}", print_duration(time)),
             RuleEffect::Drop => "drop".into(),
             RuleEffect::Close => "close".into(),
             RuleEffect::Error(error) => format!("error {}", error.name()),
@@ -258,7 +269,10 @@ impl Display for Control {
             Control::Drop(name) => write!(f, "drop {name}"),
             Control::Reject { rule, error } => write!(f, "reject {rule} {}", error.name()),
             Control::CrashBroker(id) => write!(f, "crash b{id}"),
-            Control::StartBroker(id) => write!(f, "start b{id}"),
+            // The addresses of brokers do not affect a run.
+            Control::StartBroker(id) | Control::StartBrokerElsewhere(id) => {
+                write!(f, "start b{id}")
+            }
             Control::ShutDownBroker(id) => write!(f, "shutdown b{id}"),
             Control::MoveLeader { topic, partition } => {
                 write!(f, "leader-election topic={}", quoted(topic))?;
@@ -268,6 +282,8 @@ impl Display for Control {
             Control::ExpireOffsets(group) => write!(f, "offsets-expired group={}", quoted(group)),
             Control::CutReplication(id) => write!(f, "cut b{id} <-> brokers except b{id}"),
             Control::HealReplication(id) => write!(f, "heal b{id} <-> brokers except b{id}"),
+            Control::StrandBroker(id) => write!(f, "cut b{id} <-> servers except b{id}"),
+            Control::ReconnectBroker(id) => write!(f, "heal b{id} <-> servers except b{id}"),
             Control::ElectPreferredLeader { topic, partition } => {
                 write!(f, "elect {topic}-{partition}")
             }
@@ -302,6 +318,10 @@ mod tests {
                 ..rule(Api::Produce, ClientEffect::Error(ErrorCode::UnknownServerError))
             },
             rule(Api::Heartbeat, ClientEffect::Delay(Duration::from_millis(300))),
+            ClientRule {
+                is_response: true,
+                ..rule(Api::Fetch, ClientEffect::Throttle(Duration::from_millis(300)))
+            },
             rule(Api::Produce, ClientEffect::MoveLeader),
             rule(Api::EndTxn, ClientEffect::MoveCoordinator),
             rule(Api::Heartbeat, ClientEffect::ExpireMember),

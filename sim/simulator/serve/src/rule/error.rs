@@ -37,6 +37,8 @@ pub enum ParseError {
     InvalidDuration { text: String },
     #[error("an error code needs one API instead of `any`")]
     ErrorCodeForAnyApi,
+    #[error("throttle applies only to Produce and Fetch")]
+    ThrottleForOtherApi,
     #[error("expected KEY=VALUE, {effects}, found {word:?}")]
     UnknownEffect { effects: &'static str, word: String },
     #[error("expected hold or close at the end")]

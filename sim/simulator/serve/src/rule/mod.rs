@@ -26,6 +26,8 @@ pub use parse::{Command, parse};
 pub enum RuleEffect {
     Hold,
     Delay(Duration),
+    /// The response says that a quota is exceeded, and the connection is not read for this time.
+    Throttle(Duration),
     /// The message and all later ones in its direction never arrive.
     Drop,
     Close,

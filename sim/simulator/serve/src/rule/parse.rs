@@ -18,7 +18,7 @@ const CONTENT: [&str; 3] = ["key", "value", "contains"];
 const FILTERS: [&str; 8] =
     ["client", "topic", "partition", "group", "transactional-id", "key", "value", "contains"];
 const RULE_OPTIONS: [&str; 3] = ["nth", "times", "name"];
-const EFFECTS: &str = "hold, delay TIME, drop, close, error CODE or do ACTION";
+const EFFECTS: &str = "hold, delay TIME, throttle TIME, drop, close, error CODE or do ACTION";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
@@ -241,6 +241,13 @@ fn rule(words: &mut Words<'_>) -> Result<Rule, ParseError> {
     {
         "hold" => RuleEffect::Hold,
         "delay" => RuleEffect::Delay(duration(&words.expect("a duration such as 500ms")?)?),
+        "throttle" if !matches!(apis[..], [Api::Produce | Api::Fetch]) => {
+            return Err(ParseError::ThrottleForOtherApi);
+        }
+        "throttle" => {
+            is_response = true;
+            RuleEffect::Throttle(duration(&words.expect("a duration such as 500ms")?)?)
+        }
         "drop" => RuleEffect::Drop,
         "close" => RuleEffect::Close,
         "error" => {

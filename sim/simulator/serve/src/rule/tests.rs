@@ -53,6 +53,7 @@ fn mistakes_are_explained() {
         ("on Produce nth=0 drop", "nth=0: expected a whole number from 1"),
         ("on Produce topic=a topic=b drop", "given twice"),
         ("on Produce contains=\"open drop", "closing \" is missing"),
+        ("on Heartbeat throttle 1s", "only to Produce and Fetch"),
         ("on Produce delay soon", "not a duration"),
         ("on Produce error REBALANCE_IN_PROGRESS", "one of: CLUSTER_AUTHORIZATION_FAILED"),
         ("on Produce response error MESSAGE_TOO_LARGE", "after it took effect"),

@@ -49,6 +49,8 @@ pub struct Connection {
     next: u32,
     /// When the connection is closed because it has lost a message.
     pub broken_at: Option<Instant>,
+    /// The end of the last throttle time, before which no further request is read (KIP-219).
+    pub muted_until: Instant,
 }
 
 pub type Exchange = exchange::Exchange<Tracking>;
@@ -96,6 +98,7 @@ impl Session {
             sent: 0,
             next: 0,
             broken_at: None,
+            muted_until: Instant::ZERO,
         };
         self.connections.insert(conn, connection);
     }
@@ -221,7 +224,8 @@ impl Session {
             let to = self.run.world.endpoint(connection.broker);
             self.run.emit(process, Effect::Connect { conn: id_of(conn), to });
         }
-        while connection.is_open && connection.sent < connection.exchanges.len() {
+        let is_readable = connection.is_open && connection.muted_until <= self.run.world.now();
+        while is_readable && connection.sent < connection.exchanges.len() {
             let index = connection.sent;
             if !self.passes(conn, connection, index)? {
                 break;

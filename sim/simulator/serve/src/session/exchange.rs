@@ -148,6 +148,19 @@ impl<T> Exchange<T> {
         Gate::Open
     }
 
+    /// Gives the response a throttle time. As in Kafka, a throttled Fetch response has no records.
+    pub fn throttle(&mut self, time: Duration) {
+        let Some(Reply::Response(response, frame)) = &mut self.reply else { return };
+        *frame = None;
+        let response = Arc::make_mut(response);
+        if let Response::Produce(produce) = response {
+            produce.throttle_time = time;
+        } else if let Response::Fetch(fetch) = response {
+            fetch.throttle_time = time;
+            fetch.partitions.clear();
+        }
+    }
+
     /// Sets the gate for the response. Returns the request for the broker, unless it has a reply.
     pub fn forward(&mut self) -> Option<Arc<Request>> {
         if self.reply.is_some() {

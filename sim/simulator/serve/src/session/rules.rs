@@ -78,6 +78,12 @@ impl Session {
                 self.wake(conn, at);
                 Gate::Until(at)
             }
+            RuleEffect::Throttle(time) => {
+                exchange.throttle(time);
+                connection.muted_until = self.run.world.now() + time;
+                self.wake(conn, connection.muted_until);
+                Gate::Open
+            }
             RuleEffect::Drop => Gate::Dropped,
             RuleEffect::Close => Gate::Closing,
             RuleEffect::Error(error) => self.reject(exchange, error),

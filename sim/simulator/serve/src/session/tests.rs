@@ -136,6 +136,28 @@ fn a_held_request_stops_later_ones_until_it_is_released() {
 }
 
 #[test]
+fn a_throttled_write_succeeds_and_the_next_request_waits() {
+    let mut client = Client::new(&[]);
+    client.command("on Produce throttle 4s");
+    assert_eq!([client.write(&["a"]), client.write(&["b"])], [vec![written(0)], vec![]]);
+    assert!(client.is_true("leo(orders-0, b1) == 1"));
+    assert_eq!(client.wait(1_500), [written(1)]);
+}
+
+#[test]
+fn a_stranded_leader_acknowledges_a_write_that_is_then_lost() {
+    let mut client = Client::new(&[]);
+    client.command(&Control::StrandBroker(1).to_string());
+    client.wait(5_000);
+    assert!(client.is_true("leader(orders-0) != b1"));
+    client.send(Acks::Leader, &["a"]);
+    assert_eq!(client.wait(100), [written(0)]);
+    client.command(&Control::ReconnectBroker(1).to_string());
+    client.wait(10_000);
+    assert!(client.is_true("leo(orders-0, b1) == 0"));
+}
+
+#[test]
 fn a_delayed_request_arrives_after_its_client_has_left() {
     let mut client = Client::new(&[]);
     client.command("on Produce delay 5s");

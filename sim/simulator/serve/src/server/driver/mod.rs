@@ -102,6 +102,8 @@ pub struct Driver {
     /// The time to which the session has advanced.
     now: Instant,
     listeners: BTreeMap<usize, Listener>,
+    /// The former ports of brokers. They stay reserved, so that no other server gets their clients.
+    retired_ports: Vec<watch::Sender<bool>>,
     /// Whether each broker was up when the ports were last updated.
     were_up: Vec<bool>,
     connections: Arc<AtomicU32>,
@@ -173,6 +175,7 @@ impl Driver {
             is_stopped: false,
             now,
             listeners: BTreeMap::new(),
+            retired_ports: Vec::new(),
             were_up: Vec::new(),
             connections: Arc::default(),
             sockets: BTreeMap::new(),
@@ -271,6 +274,18 @@ impl Driver {
         listener.addresses.insert(NodeId(broker.cast_signed()), endpoint);
         listener.ports.insert(broker, (sender, task));
         Ok(())
+    }
+
+    /// Gives a stopped broker a new port in each listener.
+    fn move_ports(&mut self, broker: u32) {
+        for index in Vec::from_iter(self.listeners.keys().copied()) {
+            let old = self.listeners[&index].ports.get(&broker).map(|(is_up, _)| is_up.clone());
+            match self.open_port(index, broker, 0) {
+                Ok(()) => self.retired_ports.extend(old),
+                Err(error) => self.notice(error.to_string()),
+            }
+            self.publish(index);
+        }
     }
 
     /// Returns the time to which the session has advanced, and the same as a wall-clock time.
@@ -443,6 +458,9 @@ impl Driver {
     pub fn control(&mut self, control: &Control) -> u32 {
         self.next_command = self.next_command.wrapping_add(1);
         let id = self.next_command;
+        if let Control::StartBrokerElsewhere(broker) = control {
+            self.move_ports(*broker);
+        }
         self.record(|recorder, driver| {
             recorder.input(driver.now, &Input::Command { id, text: control.to_string() })
         });

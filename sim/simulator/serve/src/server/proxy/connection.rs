@@ -37,6 +37,8 @@ pub struct Connection {
     received: u32,
     /// When it closes because it has lost a message.
     broken_at: Option<Instant>,
+    /// The end of the last throttle time, before which no further request is forwarded.
+    muted_until: Instant,
 }
 
 /// Its context is the frame of the request.
@@ -83,6 +85,7 @@ impl Connection {
             sent: 0,
             received: 0,
             broken_at: None,
+            muted_until: Instant::ZERO,
         }
     }
 
@@ -183,7 +186,10 @@ impl Connection {
         if self.broken_at.is_some_and(|at| at <= proxy.now()) {
             self.close();
         }
-        while self.sent < self.exchanges.len() && self.passes(self.sent, proxy, backend)? {
+        while self.muted_until <= proxy.now()
+            && self.sent < self.exchanges.len()
+            && self.passes(self.sent, proxy, backend)?
+        {
             let exchange = &mut self.exchanges[self.sent];
             if exchange.reply.is_none() {
                 let frame = forward(exchange, &proxy.transactional_prefix)?;
@@ -242,6 +248,11 @@ impl Connection {
         let gate = match proxy.rules[rule].effect {
             RuleEffect::Hold => Gate::Held(rule),
             RuleEffect::Delay(delay) => Gate::Until(proxy.now() + delay),
+            RuleEffect::Throttle(time) => {
+                exchange.throttle(time);
+                self.muted_until = proxy.now() + time;
+                Gate::Open
+            }
             RuleEffect::Drop => Gate::Dropped,
             RuleEffect::Close => Gate::Closing,
             RuleEffect::Error(error) => reject(exchange, error, &proxy.image),

@@ -195,6 +195,9 @@ impl Proxy {
             | Control::ExpireOffsets(_)
             | Control::CutReplication(_)
             | Control::HealReplication(_)
+            | Control::StrandBroker(_)
+            | Control::ReconnectBroker(_)
+            | Control::StartBrokerElsewhere(_)
             | Control::ElectPreferredLeader { .. }
             | Control::ExpireMember { .. }
             | Control::FenceProducer(_) => return Err(format!("a proxy cannot do `{control}`")),
