@@ -48,6 +48,18 @@ fn a_consumer_that_exits_after_ten_minutes_or_spins_is_stuck() {
 }
 
 #[test]
+fn a_stale_broker_and_a_quota_harm_only_a_service_that_is_wrong_about_them() {
+    let stale = "action = 'stale-broker'\nrequest = 'Produce'";
+    let throttle = "action = 'throttle'\nrequest = 'Produce'\nwhen = 'after'";
+    for (mode, fault, text) in [("acks-1", stale, "acks=all"), ("sheds-load", throttle, "quota")] {
+        let Some(directory) = &project(mode, mode) else { return };
+        expect(replay(directory, &[fault], &[]), 1, text);
+    }
+    let Some(directory) = &project("peers", "exits") else { return };
+    expect(replay(directory, &[stale, throttle, "action = 'new-address'"], &[]), 0, "held");
+}
+
+#[test]
 fn an_error_that_kafka_does_not_return_is_refused() {
     let Some(directory) = &project("impossible-error", "exits") else { return };
     let fault = "action = 'retriable-error'\nrequest = 'Heartbeat'\nerror = 'UNKNOWN_MEMBER_ID'";

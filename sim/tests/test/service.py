@@ -15,7 +15,11 @@ PR_TSC_SIGSEGV = 2
 
 mode = sys.argv[1]
 servers = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
-producer = Producer({**servers, "delivery.timeout.ms": 200_000})
+acks = 1 if mode == "acks-1" else "all"
+throttled = []
+producer = Producer(
+    {**servers, "delivery.timeout.ms": 200_000, "acks": acks, "throttle_cb": throttled.append}
+)
 consumer = Consumer(
     {**servers, "group.id": "copy", "auto.offset.reset": "earliest", "enable.auto.commit": False}
 )
@@ -87,6 +91,9 @@ while True:
     for order in orders:
         values = [value for _, value in order.headers() or []]
         if mode == "needs-chain" and len(values) > 20 and not all(values):
+            continue
+        if mode == "sheds-load" and throttled and throttled[-1].throttle_time:
+            throttled.clear()
             continue
         for _ in range(copies):
             producer.produce("invoices", order.value(), order.key(), on_delivery=on_delivery)

@@ -73,11 +73,12 @@ fn of_policy(diagnosis: &Diagnosis, faults: &[Fault]) -> Option<Proposal> {
         let condition = "the service stops at a bad record on purpose";
         return Some(Proposal::new(condition, "skip", diagnosis.cause.id()));
     }
-    const CONDITIONS: [(Action, &str); 6] = [
+    const CONDITIONS: [(Action, &str); 7] = [
         (Action::AbortedTransactions, "no producer of the input uses transactions"),
         (Action::CompactedInput, "the input is not compacted"),
         (Action::RepeatedInput, "no producer ever sends an input twice"),
         (Action::AddPartitions, "the input never gets more partitions"),
+        (Action::NewAddress, "a broker always keeps its host name and port"),
         (Action::ExpireOffsets, "the group is never stopped until its offsets expire"),
         (Action::Retention, "the group never falls behind the retention of its input"),
     ];

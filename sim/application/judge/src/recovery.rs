@@ -56,8 +56,10 @@ fn time_after_fault(history: &History, event: &Event, fault: &Fault) -> Duration
         time_until_expiry(history, event)
     } else if fault.action == Action::Terminate {
         fault.grace().unwrap_or(DEPLOY_GRACE)
-    } else if fault.action == Action::AddPartitions {
+    } else if matches!(fault.action, Action::AddPartitions | Action::NewAddress) {
         METADATA_AGE
+    } else if fault.action == Action::StaleBroker {
+        ELECTION_TIME + fault.duration().min(MAX_BACKOFF)
     } else if fault.action.moves_leaders() {
         ELECTION_TIME
     } else if fault.is_outage() || fault.attempts.is_some() {

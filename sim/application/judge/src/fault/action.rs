@@ -118,7 +118,8 @@ impl Action {
 
     /// Returns whether it starts and stops instances or brokers in several steps.
     pub const fn is_rollout(self) -> bool {
-        matches!(self, Action::RollingReplacement | Action::ScaleOutAndIn | Action::BrokerRestart)
+        use Action::*;
+        matches!(self, RollingReplacement | ScaleOutAndIn | BrokerRestart | NewAddress)
     }
 
     /// Returns whether it decides how many inputs arrive, and when.

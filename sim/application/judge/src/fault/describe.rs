@@ -109,6 +109,16 @@ impl Fault {
             Action::RollingReplacement => format!("{name} was replaced in a rolling deploy"),
             Action::ScaleOutAndIn => format!("{name} was scaled out and in, with slow rebalances"),
             Action::BrokerRestart => format!("the brokers of {name} were restarted one by one"),
+            Action::NewAddress => format!("the brokers of {name} restarted with new addresses"),
+            Action::StaleBroker => {
+                format!(
+                    "the broker of {name} was cut off from the cluster for {seconds} s, {moment}"
+                )
+            }
+            Action::Throttle => {
+                let time = describe_millis(self.latency());
+                format!("for {seconds} s, a quota throttled each {request} of {name} by {time}")
+            }
             Action::DelayedFailover => {
                 let side = if self.when == When::After { "the response to " } else { "" };
                 format!("leaders moved while {side}one {request} of {name} was {seconds} s late")

@@ -16,6 +16,11 @@ use super::{Action, CallKind, Effect, Failure, Fault, Target, When};
 pub const REPLICATION_ERRORS: [ErrorCode; 3] =
     [NotEnoughReplicas, NotEnoughReplicasAfterAppend, RequestTimedOut];
 
+/// The errors of a read that are known to reach a client if it sends leader epochs (KIP-320). An
+/// older client gets others in their place.
+pub const EPOCH_ERRORS: [ErrorCode; 3] =
+    [UnknownLeaderEpoch, OffsetNotAvailable, KafkaStorageError];
+
 /// Returns the errors for a request before or after it takes effect.
 #[expect(clippy::wildcard_enum_match_arm, reason = "no fault fires at the other requests")]
 pub const fn retriable_errors(api: Api, when: When) -> &'static [ErrorCode] {
@@ -30,7 +35,9 @@ pub const fn retriable_errors(api: Api, when: When) -> &'static [ErrorCode] {
     }
     match api {
         Api::Produce => &[NotEnoughReplicas, NotLeaderOrFollower, KafkaStorageError],
-        Api::Fetch | Api::ListOffsets | Api::OffsetForLeaderEpoch => &[NotLeaderOrFollower],
+        Api::Fetch => &[NotLeaderOrFollower, UnknownLeaderEpoch, KafkaStorageError],
+        Api::ListOffsets => &[NotLeaderOrFollower, OffsetNotAvailable],
+        Api::OffsetForLeaderEpoch => &[NotLeaderOrFollower, UnknownLeaderEpoch],
         Api::Metadata => &[LeaderNotAvailable],
         Api::FindCoordinator => &[CoordinatorNotAvailable],
         // A coordinator that still loads its groups responds to these without that error.

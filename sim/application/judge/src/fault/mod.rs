@@ -27,7 +27,9 @@ pub use self::call::{CallPoint, OtherHandler};
 pub use self::class::Class;
 pub use self::defect::{Defect, MAX_PADDED_BYTES};
 pub use self::describe::describe_all;
-pub use self::errors::{ITEM_ERRORS, REPLICATION_ERRORS, retriable_errors, temporary_statuses};
+pub use self::errors::{
+    EPOCH_ERRORS, ITEM_ERRORS, REPLICATION_ERRORS, retriable_errors, temporary_statuses,
+};
 pub use self::load::Workload;
 pub use self::model::{
     CallKind, Effect, Extent, Failure, KafkaFailure, OVERTAKEN_ERROR, ParsedFault, RECURRENCE,
@@ -152,7 +154,7 @@ pub struct Fault {
     /// The error that Kafka, a store or a bulk request returns, such as NOT_COORDINATOR or 40P01.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// How late `hold` makes one message, or `slow` each response.
+    /// How late `hold` makes one message, or `slow` each response, or the time of `throttle`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub millis: Option<u64>,
     /// A value of the option `event-type`, or `default` for the other inputs. The fault waits until
@@ -326,7 +328,7 @@ impl Fault {
         Duration::from_secs(seconds.unwrap_or(OUTAGE_SECONDS))
     }
 
-    /// Returns how late `slow` makes each response, or `hold` one message if it has `millis`.
+    /// Returns the `millis` of `slow` or `throttle`, or of a `hold` that has them.
     pub fn latency(&self) -> Duration {
         Duration::from_millis(self.millis.unwrap_or(SLOW_MILLIS))
     }

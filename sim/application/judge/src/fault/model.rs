@@ -48,8 +48,8 @@ pub enum CallKind {
     Tcp,
 }
 
-/// Each effect except `Fail`, `Slow` and `KafkaOutage` begins by holding the message at which it
-/// fires.
+/// Each effect except `Fail`, `Slow`, `Throttle` and `KafkaOutage` begins by holding the message at
+/// which it fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
     Kill,
@@ -60,7 +60,10 @@ pub enum Effect {
     Join,
     RollingReplacement,
     ScaleOutAndIn,
-    BrokerRestart,
+    BrokerRestart {
+        changes_addresses: bool,
+    },
+    StaleBroker(Duration),
     DelayedFailover(Duration),
     BrokerCrash,
     DatabaseCrash,
@@ -72,6 +75,11 @@ pub enum Effect {
     /// During a period, each response is late by some latency.
     Slow {
         latency: Duration,
+        period: Duration,
+    },
+    /// During a period, each response has a throttle time.
+    Throttle {
+        time: Duration,
         period: Duration,
     },
     Silence(Duration),
@@ -159,7 +167,8 @@ impl Effect {
             | Effect::LongPause
             | Effect::Join
             | Effect::BrokerCrash
-            | Effect::BrokerRestart
+            | Effect::BrokerRestart { .. }
+            | Effect::StaleBroker(_)
             | Effect::DelayedFailover(_)
             | Effect::Overtake
             | Effect::HoldOne
@@ -175,6 +184,7 @@ impl Effect {
             Effect::Fail(_, Extent::Attempts(count)) => Some(count),
             Effect::HoldAll
             | Effect::Slow { .. }
+            | Effect::Throttle { .. }
             | Effect::Lag(_)
             | Effect::RollingReplacement
             | Effect::ScaleOutAndIn

@@ -46,7 +46,9 @@ pub enum InvalidFault {
     State,
     #[error("test.fault: other and overlaps-steps apply only to the action race; remove them")]
     Other,
-    #[error("test.fault: millis must be 1 to 600000 for hold, and 1 to 10000 for slow")]
+    #[error(
+        "test.fault: millis must be 1 to 600000 for hold, and 1 to 10000 for slow and throttle"
+    )]
     Millis,
     #[error(
         "test.fault: error applies only to retriable-error and outage at a request to Kafka, and \
@@ -111,7 +113,7 @@ impl Fault {
         };
         let max_millis = if self.action == Hold { MAX_HOLD_MILLIS } else { MAX_SLOW_MILLIS };
         let are_millis_valid = self.millis.is_none_or(|millis| {
-            matches!(self.action, Hold | Slow) && (1..=max_millis).contains(&millis)
+            matches!(self.action, Hold | Slow | Throttle) && (1..=max_millis).contains(&millis)
         });
         if !are_millis_valid {
             Err(InvalidFault::Millis)
@@ -229,7 +231,9 @@ impl Fault {
             (Terminate, _) => Some(Effect::Terminate),
             (RollingReplacement, _) => Some(Effect::RollingReplacement),
             (ScaleOutAndIn, _) => Some(Effect::ScaleOutAndIn),
-            (BrokerRestart, _) => Some(Effect::BrokerRestart),
+            (BrokerRestart | NewAddress, _) => {
+                Some(Effect::BrokerRestart { changes_addresses: self.action == NewAddress })
+            }
             (DatabaseCrash, _) => Some(Effect::DatabaseCrash),
             (Join, _) => Some(Effect::Join),
             (Lag, _) => Some(Effect::Lag(self.duration())),
@@ -252,6 +256,11 @@ impl Fault {
             Pause => is_distinct.then_some(self.pause()),
             LongPause => is_distinct.then_some(Effect::LongPause),
             BrokerCrash => is_distinct.then_some(Effect::BrokerCrash),
+            StaleBroker => {
+                (has_rule && is_distinct).then_some(Effect::StaleBroker(self.duration()))
+            }
+            Throttle => (self.when == When::After && matches!(api, Api::Produce | Api::Fetch))
+                .then_some(Effect::Throttle { time: self.latency(), period: self.duration() }),
             Lag => (self.when == When::After && api == Api::Fetch)
                 .then_some(Effect::Lag(self.duration())),
             Join => (!is_before && api == Api::Fetch).then_some(Effect::Join),
@@ -294,6 +303,7 @@ impl Fault {
             | PartialFailure
             | SlowCall
             | BrokerRestart
+            | NewAddress
             | SteadyInput
             | Backlog
             | Race
@@ -366,6 +376,9 @@ impl Fault {
             | KafkaOutage
             | KafkaSilence
             | BrokerRestart
+            | NewAddress
+            | StaleBroker
+            | Throttle
             | DelayedFailover
             | SteadyInput
             | Backlog

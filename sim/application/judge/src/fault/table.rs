@@ -245,4 +245,16 @@ actions! {
         "One valid record is a month old, and one has a timestamp four minutes in the future.",
         "The old one also has that age in `{time}` and `{now}`. Only a single input topic gets \
          these.";
+    Throttle: Errors, Properties::new(Impact::None).seconds(OUTAGE_SECONDS),
+        "The application exceeds a quota of Kafka.",
+        "For `seconds`, each response has a throttle time of `millis`, in which the broker reads \
+         no further request. Sends succeed, and fetches return no records.";
+    StaleBroker: Crashes,
+        Properties::new(Impact::MovesLeaders).seconds(OUTAGE_SECONDS).variant_of(&[BrokerCrash]),
+        "A leader or coordinator is cut off from the cluster, but clients still reach it.",
+        "Other brokers take over, while it keeps reporting the old leaders and leader epochs.";
+    NewAddress: Operations,
+        Properties::new(Impact::MovesLeaders).variant_of(&[BrokerRestart, Failover]),
+        "Each broker in turn restarts, and all but the first come back at another address.",
+        "The first stays available as a bootstrap server.";
 }

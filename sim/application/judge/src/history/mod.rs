@@ -449,6 +449,9 @@ pub struct Signature {
     pub libraries: BTreeMap<String, String>,
     /// Its client IDs and the names of its assignors.
     pub names: BTreeSet<String>,
+    /// Whether its fetches name the epoch of their leader.
+    #[serde(default)]
+    pub sends_leader_epochs: bool,
     pub logs_like_spring: bool,
     pub logs_like_quix: bool,
     pub logs_like_reactor: bool,

@@ -24,6 +24,8 @@ impl Planner<'_> {
         if let Some(process) = processes.first() {
             let restart = Fault::without_request(BrokerRestart, process);
             cases.extend(self.under_each_load(restart, SteadyInput));
+            let moved = Fault::without_request(NewAddress, process);
+            cases.push(Case::optional(vec![self.at_position(moved, Position::Middle)]));
         }
         cases
     }

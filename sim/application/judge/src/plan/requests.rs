@@ -129,6 +129,7 @@ impl Planner<'_> {
             (_, api) if is_middle && LOOKUP_APIS.contains(&api) => {
                 matches!(action, ServerError | RetriableError | Outage | LoseResponse)
             }
+            (Throttle | StaleBroker, api) => is_middle && DATA_APIS.contains(&api),
             (ServerError, api) => is_middle || api == Api::Produce,
             // These are tried together with a kill.
             (HoldAll | SlowBroker, _) | (Outage, Api::Produce) => false,

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use rustc_hash::{FxBuildHasher, FxHasher};
 use seedlog::collections::CollectTree as _;
 use seedlog::error::ErrorCode;
-use seedlog::ids::{CorrelationId, ProducerId, TopicName};
+use seedlog::ids::{CorrelationId, LeaderEpoch, ProducerId, TopicName};
 use seedlog::message::commit::{CommittedPartition, Committer};
 use seedlog::message::fetch::{FetchRequest, FetchResponse, Isolation};
 use seedlog::message::metadata::TopicInfo;
@@ -201,6 +201,10 @@ impl<'a> Recorder<'a> {
         }
         if let Request::Fetch(fetch) = &**request {
             self.add_positions(client, seen, fetch, partitions);
+            if fetch.partitions.iter().any(|it| it.current_leader_epoch != LeaderEpoch::NONE) {
+                let signature = history.observed.signatures.entry(process.into()).or_default();
+                signature.sends_leader_epochs = true;
+            }
         } else if let Request::ListOffsets(list) = &**request {
             for (partition, lookup) in partitions.into_iter().zip(&list.partitions) {
                 *self.lookups.entry((instance.clone(), partition)).or_insert(true) &=

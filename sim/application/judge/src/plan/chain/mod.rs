@@ -21,7 +21,7 @@ use self::stage::Stage;
 use super::{Case, Planner, Position, early_kill};
 use crate::fault::Action::{self, *};
 use crate::fault::{
-    Fault, MAX_SLOW_MILLIS, REPLICATION_ERRORS, retriable_errors, temporary_statuses,
+    EPOCH_ERRORS, Fault, MAX_SLOW_MILLIS, REPLICATION_ERRORS, retriable_errors, temporary_statuses,
 };
 
 /// The numbers of faults in a chain, each as often as it is drawn.
@@ -179,7 +179,7 @@ impl Chains {
         let rng = &mut self.rng;
         let mut fault = link.fault.clone();
         let max_seconds = if rng.chance(1, 12) { link.longest } else { link.longest_short() };
-        if fault.action == Slow {
+        if matches!(fault.action, Slow | Throttle) {
             fault.millis = Some(scaled(rng, MIN_SLOW_MILLIS, MAX_SLOW_MILLIS / 4));
             fault.seconds = Some(scaled(rng, MIN_SLOW_SECONDS, max_seconds));
         } else if fault.action == Hold {
@@ -198,6 +198,8 @@ impl Chains {
             let mut errors = retriable_errors(api, fault.when).to_vec();
             if api == Api::Produce && !link.waits_for_replicas {
                 errors.retain(|error| !REPLICATION_ERRORS.contains(error));
+            } else if api != Api::Produce && !link.sends_leader_epochs {
+                errors.retain(|error| !EPOCH_ERRORS.contains(error));
             }
             fault.error = (!errors.is_empty()).then(|| rng.pick(&errors).name().into());
         } else if fault.status.is_some() {
@@ -222,12 +224,14 @@ fn pick_weighted<T: Clone>(
 /// Returns whether one chain may have both faults.
 fn can_overlap(first: &Fault, second: &Fault) -> bool {
     // Two brokers that are down at once would stop the whole cluster.
-    let stops_broker = |fault: &Fault| matches!(fault.action, BrokerCrash | BrokerRestart);
+    let stops_broker = |fault: &Fault| {
+        matches!(fault.action, BrokerCrash | BrokerRestart | NewAddress | StaleBroker)
+    };
     // These start and stop instances in several steps, and expect to be alone in that.
     let manages_instances = |fault: &Fault| {
         fault.action.is_pause() || matches!(fault.action, RollingReplacement | ScaleOutAndIn)
     };
-    let is_slow = |fault: &Fault| fault.action == Slow;
+    let is_slow = |fault: &Fault| matches!(fault.action, Slow | Throttle);
     let exclusive: [&dyn Fn(&Fault) -> bool; 3] = [&stops_broker, &manages_instances, &is_slow];
     !exclusive.iter().any(|is_in_group| is_in_group(first) && is_in_group(second))
 }

@@ -75,6 +75,7 @@ pub struct Link {
     pub longest: u64,
     /// Whether the process writes with acks=all.
     pub waits_for_replicas: bool,
+    pub sends_leader_epochs: bool,
 }
 
 impl Link {
@@ -113,16 +114,19 @@ fn family(fault: &Fault) -> Option<Family> {
         | Effect::Fail(Failure::Kafka(KafkaFailure::Rebalance | KafkaFailure::ExpireMember), _) => {
             Family::Rebalance
         }
-        Effect::BrokerRestart
+        Effect::BrokerRestart { .. }
+        | Effect::StaleBroker(_)
         | Effect::BrokerCrash
         | Effect::DelayedFailover(_)
         | Effect::Fail(
             Failure::Kafka(KafkaFailure::MoveLeader | KafkaFailure::MoveCoordinator),
             _,
         ) => Family::Election,
-        Effect::HoldOne | Effect::HoldAll | Effect::SlowResponse(_) | Effect::Slow { .. } => {
-            Family::Delay
-        }
+        Effect::HoldOne
+        | Effect::HoldAll
+        | Effect::SlowResponse(_)
+        | Effect::Slow { .. }
+        | Effect::Throttle { .. } => Family::Delay,
         Effect::Silence(_) | Effect::KafkaSilence(_) | Effect::KafkaOutage(_) => Family::Outage,
         Effect::Fail(..) if fault.is_outage() => Family::Outage,
         Effect::Fail(..) | Effect::Overtake => Family::Error,
@@ -186,6 +190,7 @@ impl Planner<'_> {
         let mut batches =
             history.batches.iter().filter(|batch| batch.by.process() == fault.process);
         let waits_for_replicas = batches.all(|batch| batch.acks == Acks::All);
+        let signature = history.signatures.get(&fault.process);
         let is_limited =
             !self.is_simulated() || two_phase_timeout(history, &fault.process).is_some();
         let longest = if is_limited {
@@ -201,13 +206,15 @@ impl Planner<'_> {
             occasion,
             longest,
             waits_for_replicas,
+            sends_leader_epochs: signature.is_some_and(|it| it.sends_leader_epochs),
         })
     }
 
     /// Returns the faults that are not among the single ones of a plan.
     fn further_faults(&self, process: &str) -> Vec<Fault> {
         let mut faults = Vec::from_iter(
-            [Kill, Terminate, BrokerRestart].map(|action| Fault::without_request(action, process)),
+            [Kill, Terminate, BrokerRestart, NewAddress]
+                .map(|action| Fault::without_request(action, process)),
         );
         if self.baseline.history.is_member(process) {
             faults.push(Fault::without_request(Join, process));

@@ -119,7 +119,9 @@ impl Stage {
                 Stage::Recovering(Step::Connect)
             }
             Family::Rebalance => Stage::Recovering(Step::Join),
-            Family::Delay if link.fault.action == Action::Slow => unchanged,
+            Family::Delay if matches!(link.fault.action, Action::Slow | Action::Throttle) => {
+                unchanged
+            }
             // A member sends no heartbeat until it has joined.
             Family::Delay if step <= Step::Sync => Stage::Recovering(step.max(Step::Sync)),
             Family::Delay | Family::Outage => Stage::Waiting(unchanged.into()),

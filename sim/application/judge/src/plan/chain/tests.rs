@@ -84,8 +84,21 @@ fn long_faults_need_the_simulated_clock_and_can_be_skipped() {
 #[test]
 fn at_most_one_fault_of_a_chain_stops_brokers() {
     for case in chains(&simulated(copier()), &plan_scope(), 1_000) {
-        let stops = |fault: &&Fault| matches!(fault.action, BrokerCrash | BrokerRestart);
+        let stops = |fault: &&Fault| {
+            matches!(fault.action, BrokerCrash | BrokerRestart | NewAddress | StaleBroker)
+        };
         assert!(case.faults.iter().filter(stops).count() <= 1, "{case:?}");
+    }
+}
+
+#[test]
+fn only_a_client_with_leader_epochs_gets_their_errors() {
+    for sends_leader_epochs in [false, true] {
+        let mut baseline = simulated(copier());
+        let signature = baseline.history.observed.signatures.entry("app".into()).or_default();
+        signature.sends_leader_epochs = sends_leader_epochs;
+        let mut errors = faults(&baseline, &plan_scope()).into_iter().filter_map(|it| it.error);
+        assert_eq!(errors.any(|error| error == "UNKNOWN_LEADER_EPOCH"), sends_leader_epochs);
     }
 }
 

@@ -75,9 +75,21 @@ impl Context<'_> {
 
     /// Produce requests arrive just after each handover. One that a leader had appended and not yet
     /// acknowledged would be a lost response, which is not an orderly event.
-    pub(super) fn broker_restart(self) -> Vec<Step> {
+    ///
+    /// With `changes_addresses`, the first broker keeps its address, because many applications get
+    /// no other. It restarts last, which moves all leaders to the new addresses.
+    pub(super) fn broker_restart(self, changes_addresses: bool) -> Vec<Step> {
         let mut steps = Vec::new();
-        for &broker in self.brokers {
+        let mut brokers = Vec::from_iter(self.brokers.iter().copied());
+        if changes_addresses {
+            brokers.reverse();
+        }
+        for broker in brokers {
+            let start = if changes_addresses && broker != 1 {
+                Control::StartBrokerElsewhere(broker)
+            } else {
+                Control::StartBroker(broker)
+            };
             let name = format!("{}-broker-{broker}", self.rule);
             for process in self.processes {
                 let clients = format!("{process}#*");
@@ -94,7 +106,7 @@ impl Context<'_> {
                 Step::Apply(Control::Release(name)),
                 Step::Broker(BrokerStep::Stopped(broker)),
                 sleep(3_000),
-                Step::Apply(Control::StartBroker(broker)),
+                Step::Apply(start),
                 Step::Broker(BrokerStep::InSync(broker)),
                 sleep(2_000),
             ]);

@@ -174,6 +174,7 @@ pub fn rule(fault: &ParsedFault, name: &str) -> Option<ClientRule> {
         Some(Failure::Kafka(failure)) => client_effect(failure),
         None if matches!(fault.effect, Effect::KafkaOutage(_)) => ClientEffect::Close,
         None if let Effect::Slow { latency, .. } = fault.effect => ClientEffect::Delay(latency),
+        None if let Effect::Throttle { time, .. } = fault.effect => ClientEffect::Throttle(time),
         Some(_) | None => ClientEffect::Hold,
     };
     let mut rule = ClientRule::new(name.into(), clients(fault), *api, effect);
@@ -218,7 +219,14 @@ fn effect_steps(fault: &ParsedFault, context: Context<'_>) -> Vec<Step> {
         Effect::Terminate => terminate_steps(fault, context),
         Effect::RollingReplacement => context.rolling_replacement(),
         Effect::ScaleOutAndIn => context.scale_out_and_in(),
-        Effect::BrokerRestart => context.broker_restart(),
+        Effect::BrokerRestart { changes_addresses } => context.broker_restart(changes_addresses),
+        Effect::StaleBroker(time) => vec![
+            Step::Apply(Control::StrandBroker(broker)),
+            release,
+            Step::Period(time),
+            Step::Apply(Control::ReconnectBroker(broker)),
+            Step::Broker(BrokerStep::InSync(broker)),
+        ],
         Effect::DelayedFailover(time) => {
             context.delayed_failover(fault.trigger.topic().unwrap_or_default(), time)
         }
@@ -272,6 +280,7 @@ fn effect_steps(fault: &ParsedFault, context: Context<'_>) -> Vec<Step> {
         }
         Effect::Fail(_, Extent::Period(time))
         | Effect::SlowResponse(time)
+        | Effect::Throttle { period: time, .. }
         | Effect::Slow { period: time, .. } => {
             vec![Step::Period(time), release]
         }
