@@ -16,7 +16,6 @@ output:
     topic: invoices
     kafka_config:
       bootstrap.servers: "{bootstrap}"
-      enable.idempotence: "true"
 
 error_output:
   errors:
