@@ -19,7 +19,7 @@ class Orders(TopicConsumer):
     name = "orders"
 
     def consume(self, msg: Message) -> None:
-        order = json.loads(msg.value())
+        order = json.loads(msg.value() or b"")
         try:
             with connection.cursor() as cursor:
                 cursor.execute(
