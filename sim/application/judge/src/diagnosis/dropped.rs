@@ -3,12 +3,13 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use seedlog::message::Api;
 use seedlog::time::Instant;
 
 use super::loss::Loss;
 use super::{Evidence, Explanation};
 use crate::claim::Kind;
-use crate::fault::Class;
+use crate::fault::{Class, Fault};
 use crate::history::{Commit, CommitIndex, ExtraRecord};
 use crate::verdict::{Delivery, may_be_exhausted};
 
@@ -75,13 +76,24 @@ impl<'a> Evidence<'a> {
         self.delivered_after(loss).any(|later| later % count == loss.input % count)
     }
 
-    /// Returns whether the committer of an input did nothing for it, although nothing had failed.
+    /// Returns whether the only faults, apart from load, were error responses to fetches.
+    pub(super) fn have_only_fetches_failed(&self) -> bool {
+        let is_failed_fetch = |fault: &Fault| {
+            fault.request == Api::Fetch && fault.parse().is_ok_and(|it| it.error().is_some())
+        };
+        let faults = self.faults(None).map(|(_, fault)| fault);
+        let mut failures = faults.filter(|fault| fault.action.class() != Class::Load).peekable();
+        failures.peek().is_some() && failures.all(is_failed_fetch)
+    }
+
+    /// Returns whether the committer of an input did nothing for it, although nothing but a fetch
+    /// had failed.
     pub(super) fn is_dropped(&self, loss: &Loss<'a>) -> bool {
         let Evidence { baseline, history, judgment, .. } = *self;
         let Some(fetch) = loss.fetches.first() else { return false };
         let mut failed = history.calls().iter().filter(|call| call.failure.is_some());
-        let has_failure =
-            !self.is_orderly() || failed.any(|call| (fetch.at..=loss.commit.at).contains(&call.at));
+        let has_failure = !(self.is_orderly() || self.have_only_fetches_failed())
+            || failed.any(|call| (fetch.at..=loss.commit.at).contains(&call.at));
         let has_begun = !loss.attempts.is_empty()
             || history.calls_of(loss.input).any(|call| call.at >= fetch.at);
         let may_be_queued =

@@ -17,8 +17,9 @@ const TIMEOUT_SECONDS: u64 = 35;
 const RECURRENCES: Range<u64> = 130..200;
 
 impl Planner<'_> {
-    /// Returns one essential crash, error and outage in a backlog. There, a commit can pass
-    /// fetched records, a failed write has many behind it, and buffers fill up.
+    /// Returns one essential crash, failed write, outage and failed read in a backlog. There, a
+    /// commit can pass fetched records, a failed write has many behind it, buffers fill up, and an
+    /// error arrives together with the records of other partitions.
     pub(super) fn in_backlogs(&self, process: &str) -> Vec<Case> {
         let commit = self.at_first_of(process, &[Api::EndTxn, Api::OffsetCommit], Kill);
         let kill = commit.map_or_else(
@@ -32,7 +33,11 @@ impl Planner<'_> {
         }
         let faults = faults.into_iter().map(|fault| self.at_position(fault, Position::Middle));
         let loaded = faults.filter_map(|fault| self.in_backlog(self.after_slow_sends(fault)));
-        loaded.map(|faults| Case::new(faults, Position::Middle, true)).collect()
+        let read = self.at_first_of(process, &[Api::Fetch], ServerError).and_then(|fault| {
+            // A client may have fetched the whole backlog by its middle.
+            self.in_backlog(vec![Fault { when: When::Before, after_inputs: 1, ..fault }])
+        });
+        loaded.chain(read).map(|faults| Case::new(faults, Position::Middle, true)).collect()
     }
 
     /// Returns an outage in each large backlog, which overflows the queues before the output.
