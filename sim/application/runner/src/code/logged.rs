@@ -219,6 +219,25 @@ impl<'a> TrialLog<'a> {
         })
     }
 
+    /// Returns the last stack trace of an instance that has kept running during a hang, if it has
+    /// written nothing since. An uncaught error may have ended the thread that does its work.
+    fn error_before_hang(&self) -> Option<&Entry<'a>> {
+        let history = &self.trial.history;
+        let hang = history.hang.as_ref()?;
+        let round = history.round_start(hang.since)..hang.at;
+        self.errors.iter().rfind(|entry| {
+            let Note { process, at, .. } = entry.first();
+            let sends = history.batches.iter().map(|batch| (&batch.by, batch.at));
+            let calls = history.calls().iter().filter(|call| call.has_effect());
+            let mut writes = sends.chain(calls.map(|call| (&call.by, call.at)));
+            let later = *at + MAX_DELAY..hang.at;
+            round.contains(at)
+                && (entry.place.is_some() || entry.has_stack())
+                && hang.clients.keys().any(|instance| instance.name() == process)
+                && !writes.any(|(by, at)| by.name() == process && later.contains(&at))
+        })
+    }
+
     /// Returns the error and the place of the stack trace that an instance printed as it exited.
     pub fn uncaught_error(&self, exit: &Event) -> Option<(String, Option<Place>)> {
         let entry = self.errors.iter().rfind(|entry| {
@@ -232,6 +251,9 @@ impl<'a> TrialLog<'a> {
     fn relevant_errors(&self, input: usize) -> Vec<&Entry<'a>> {
         let mut errors = Vec::from_iter(self.error_in_crash_loop());
         errors.extend(self.errors_for(input));
+        if errors.is_empty() {
+            errors.extend(self.error_before_hang());
+        }
         errors.compact_sort_by_key(|entry| entry.place.is_none());
         errors
     }

@@ -8,6 +8,7 @@ use super::{Excerpt, Origin, Place, Sender, Sources, TrialLog};
 use crate::call::{Call, CallError, Failure};
 use crate::diagnosis::{RequestType, SentRequest};
 use crate::fixtures::Builder;
+use crate::history::Hang;
 use crate::plan::{Case, Position};
 use crate::secrets::Secrets;
 use crate::trial::{Finished, Job, Note};
@@ -175,6 +176,37 @@ fn an_earlier_failure_of_the_same_call_gives_the_place() {
     assert_eq!(TrialLog::new(&retried).place_for(0).unwrap().to_string(), "Mails.java:7");
     let other = with_failures(["POST /mails", "POST /invoices"], logs);
     assert_eq!(TrialLog::new(&other).place_for(0), None);
+}
+
+#[test]
+fn the_last_stack_trace_before_a_hang_is_its_place_unless_the_work_went_on() {
+    for goes_on in [false, true] {
+        let mut builder = Builder::new();
+        builder.inputs(4).handle(0..1);
+        let at = builder.history.active;
+        builder.wait(5_000);
+        if goes_on {
+            builder.handle(1..2);
+        }
+        let end = builder.wait(600_000).history.active;
+        let history = &mut builder.history;
+        history.observed.hang = Some(Hang {
+            since: at,
+            at: end,
+            inputs: vec![3],
+            partition: history.inputs()[3].partition.clone(),
+            is_blocked: true,
+            clients: history.clients.clone(),
+        });
+        let job = Job { id: 0, case: Case::new(Vec::new(), Position::Middle, false) };
+        let mut trial = builder.finish(job);
+        let process = trial.history.batches[0].by.name().clone();
+        let error = "ERROR cannot poll\n at shop.Mails.poll(Mails.java:7)";
+        let note = |line: &str| Note { at, process: process.clone(), message: line.into() };
+        trial.log.extend(error.lines().map(note));
+        trial.observations.sources.insert("shop/Mails.java".into(), "Mails.java".into());
+        assert_eq!(TrialLog::new(&trial).place_for(3).is_none(), goes_on);
+    }
 }
 
 #[test]

@@ -32,8 +32,8 @@ const STALE_LEADER: &str =
 const NO_FETCH_AFTER_VALIDATION: &str = "upgrade the client; after a leader election, it sent \
     OffsetForLeaderEpoch, and never fetched from that partition again";
 const NO_FETCH_AFTER_REBALANCE: &str = "the consumer stays in its group, but has not fetched since \
-    a rebalance; resume paused partitions when they are assigned again, or else upgrade the \
-    framework and the client";
+    a rebalance; exit if an error has ended its loop, resume paused partitions when they are \
+    assigned again, or else upgrade the framework and the client";
 const IDLE_AFTER_FAILED_SEND: &str = "the work stopped at a failed send, and the process stayed \
     alive; repeat the send, or exit; if a health check restarts it in production, set `liveness`";
 
