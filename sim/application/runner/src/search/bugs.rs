@@ -2,7 +2,7 @@
 
 use crate::claim::Kind;
 use crate::code::{Part, Place, Sources, TrialLog, involved_lines};
-use crate::diagnosis::{Cause, Diagnosis};
+use crate::diagnosis::{Cause, Culprit, Diagnosis};
 use crate::event::EventKind;
 use crate::fault::{Fault, main_fault};
 use crate::plan::includes;
@@ -16,6 +16,8 @@ pub struct Identity {
     violation: Violation,
     cause: Cause,
     is_about_commit: bool,
+    /// Whether a consumer without a committed offset has begun at the end of a partition.
+    is_reset_to_end: bool,
     /// The process that has harmed an input.
     process: Option<String>,
     faults: Vec<Fault>,
@@ -66,6 +68,9 @@ impl Identity {
             violation,
             cause,
             is_about_commit: diagnosis.is_about_commit(),
+            is_reset_to_end: violation == Violation::Claim(Kind::Lost)
+                && matches!(cause, Cause::OffsetsExpired | Cause::Skipped)
+                && diagnosis.culprit == Some(Culprit::Settings),
             process: diagnosis.instance.as_ref().map(|instance| instance.process().into()),
             faults: faults.to_vec(),
             outputs: diagnosis.outputs.clone(),
@@ -121,7 +126,9 @@ impl Identity {
             return is_same;
         } else if are_equal(self.process.as_ref(), other.process.as_ref()) == Some(false) {
             return false;
-        } else if self.is_about_commit && other.is_about_commit {
+        } else if (self.is_about_commit && other.is_about_commit)
+            || (self.is_reset_to_end && other.is_reset_to_end)
+        {
             return true;
         }
         let has_same_violation = self.violation == other.violation;
@@ -137,6 +144,13 @@ impl Identity {
         // Only its fault says anything about a failure without a cause.
         let faults = main_fault(&self.faults).zip(main_fault(&other.faults));
         faults.is_some_and(|(one, another)| one.has_same_site(another))
+    }
+
+    /// Returns the forms of a known bug with which this failure may be compared. A form without a
+    /// cause resembles every failure at the site of its fault, so it could join two distinct bugs.
+    pub fn comparable<'a>(&self, forms: &'a [Identity]) -> impl Iterator<Item = &'a Identity> {
+        let needs_cause = self.has_cause() && forms.iter().any(Identity::has_cause);
+        forms.iter().filter(move |form| form.has_cause() || !needs_cause)
     }
 
     /// Returns whether a failure that is not reduced yet would lead to a known one.
@@ -166,6 +180,7 @@ mod tests {
             cause,
             faults: vec![Fault::new(Action::ServerError, "app", When::Before, api)],
             is_about_commit: false,
+            is_reset_to_end: false,
             process: None,
             outputs: Vec::new(),
             handler: None,
@@ -204,10 +219,27 @@ mod tests {
     }
 
     #[test]
+    fn a_start_at_the_latest_offset_is_one_bug_whatever_has_removed_the_committed_one() {
+        let loss = |cause| failure(Kind::Lost, cause, Api::Fetch);
+        let reset = |cause| Identity { is_reset_to_end: true, ..loss(cause) };
+        assert!(reset(Cause::OffsetsExpired).is_same_bug(&reset(Cause::Skipped)));
+        assert!(!reset(Cause::OffsetsExpired).is_same_bug(&loss(Cause::Skipped)));
+    }
+
+    #[test]
     fn a_failure_without_a_cause_belongs_to_the_bug_at_the_site_of_its_fault() {
         let loss = failure(Kind::Lost, Cause::CommitBeforeAck, Api::Produce);
         assert!(loss.is_same_bug(&failure(Kind::Stuck, Cause::Unknown, Api::Produce)));
         assert!(!loss.is_same_bug(&failure(Kind::Lost, Cause::Unknown, Api::Fetch)));
+    }
+
+    #[test]
+    fn a_failure_without_a_cause_does_not_join_two_bugs() {
+        let loss = |cause| failure(Kind::Lost, cause, Api::Produce);
+        let other = loss(Cause::IgnoredSendError);
+        let is_among = |forms: &[Identity]| other.comparable(forms).any(|it| other.repeats(it));
+        assert!(is_among(&[loss(Cause::Unknown)]));
+        assert!(!is_among(&[loss(Cause::DroppedInRebalance), loss(Cause::Unknown)]));
     }
 
     #[test]

@@ -104,7 +104,8 @@ impl Failures {
     }
 
     fn is_reduced(&self, identity: &Identity) -> bool {
-        self.confirmed().flat_map(|(_, forms)| forms).any(|known| identity.repeats(known))
+        let mut forms = self.confirmed().flat_map(|(_, forms)| identity.comparable(forms));
+        forms.any(|known| identity.repeats(known))
     }
 
     /// Returns whether a failure may be another bug than the confirmed ones.
@@ -132,7 +133,8 @@ impl Failures {
         let Finding { diagnosis, trial, faults, threads, .. } = &finding;
         let identity = Identity::of(&self.sources, diagnosis, trial, faults, self.normal.as_ref())
             .blocked_at(threads.blocked.clone());
-        let has_it = |forms: &Vec<Identity>| forms.iter().any(|it| it.is_same_bug(&identity));
+        let has_it =
+            |forms: &Vec<Identity>| identity.comparable(forms).any(|it| it.is_same_bug(&identity));
         let Some(index) = self.identities.iter().position(has_it) else {
             self.findings.push(finding);
             self.identities.push(vec![identity, seen]);
