@@ -13,6 +13,7 @@ mod tests;
 use std::fmt::{self, Display, Formatter};
 
 use seedlog::collections::CompactSort as _;
+use seedlog::message::Api;
 use seedlog::time::Instant;
 use seedlog_judge::trial::{End, Finished};
 
@@ -70,7 +71,7 @@ pub enum Failure {
     Unfinished,
     /// It settled, and this was seen.
     Untestable(UndecidedReason),
-    /// It settled, but the brokers rejected a request that the application may depend on.
+    /// The brokers rejected a request that the application may depend on.
     Rejected(String),
     NoTokens,
     /// It differs from another run in this way.
@@ -127,6 +128,10 @@ impl Obstacle {
         if let Some(obstacle) = facts.failed_connection() {
             return Obstacle { error, ..obstacle };
         }
+        let failure = match (failure, facts.rejected_fetch()) {
+            (Failure::Unfinished, Some(seen)) => Failure::Rejected(seen),
+            (failure, _) => failure,
+        };
         let Advice { kind, step } = match &failure {
             Failure::Unfinished | Failure::Untestable(_) => facts.advice(),
             Failure::Rejected(_) => ObstacleKind::Protocol.with(Step::plain(
@@ -186,6 +191,16 @@ impl Facts<'_> {
     fn has_read(&self) -> bool {
         let mut inputs = self.run.history.inputs().iter();
         inputs.any(|trace| !trace.fetches.is_empty() || trace.submission.is_some())
+    }
+
+    /// Describes a consumer that has subscribed to an input, but whose reads the brokers reject.
+    fn rejected_fetch(&self) -> Option<String> {
+        let history = &self.run.history;
+        let error = self.run.observations.protocol_error.as_ref()?;
+        let has_fetched = history.requests.keys().any(|kind| kind.api == Api::Fetch);
+        let has_subscribed = history.subscriptions.iter().any(|topic| self.test.is_input(topic));
+        (has_subscribed && !has_fetched)
+            .then(|| format!("the application never fetched, and {error}"))
     }
 
     fn logged_problem(&self) -> Option<Advice> {

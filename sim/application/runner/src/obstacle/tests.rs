@@ -70,6 +70,18 @@ fn run_with(line: &str, has_read: bool) -> Finished {
     }
 }
 
+#[test]
+fn a_rejected_request_explains_only_a_subscriber_of_the_input_that_never_fetches() {
+    let test = test_of(spec()).unwrap();
+    for (topic, is_explained) in [(&*test.inputs[0].name, true), ("other", false)] {
+        let mut run = run_with("ERROR cannot consume: EOF", false);
+        run.observations.protocol_error = Some("version 1 of Fetch is not supported".into());
+        run.history.observed.subscriptions.insert(topic.into());
+        let obstacle = Obstacle::of(&test, &run, Failure::Unfinished, &Project::default());
+        assert_eq!(obstacle.id == ReasonId::RequestRejected, is_explained, "{obstacle}");
+    }
+}
+
 /// Follows the steps until none adds an option, and returns those options.
 fn follow_steps(run: &Finished) -> String {
     let files = vec![
