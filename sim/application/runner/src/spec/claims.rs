@@ -33,7 +33,8 @@ pub struct Options {
 
 pub fn options(spec: &Spec) -> Result<Options, SpecError> {
     let mut options = Options::default();
-    for claim in &spec.claim {
+    // In a file, as on the command line, one value can have several claims.
+    for claim in spec.claim.iter().flat_map(|claims| claims.split(',')).map(str::trim) {
         let invalid = || SpecError::ClaimSyntax { claim: claim.into() };
         let (name, bound) = claim.split_once('=').ok_or_else(invalid)?;
         let name = name.strip_suffix('<').unwrap_or(name);

@@ -136,6 +136,13 @@ fn secrets_stay_out_of_the_replay_file_and_the_printed_commands() {
 }
 
 #[test]
+fn one_value_of_a_file_can_have_several_claims() {
+    let test = read("[test]\nclaim = 'lost=0, duplicated=0'", spec()).unwrap();
+    let found = Vec::from_iter(test.claims.iter().map(ToString::to_string));
+    assert_eq!(found, ["lost = 0", "duplicated = 0", "stuck = 0"]);
+}
+
+#[test]
 fn the_claim_changed_is_read_in_any_syntax_and_replayed() {
     for claims in [
         "[claims]\nchanged = 2 # b\nlost = 0",
