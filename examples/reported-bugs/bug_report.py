@@ -52,7 +52,8 @@ def search_all(bugs: list[Bug], name: str, jobs: int) -> bool:
                 is_complete = False
                 continue
             store(RESULTS, bug, name, result)
-            print(f"{bug.id}: {describe(result)}: {result.summary}", flush=True)
+            reason = "" if result.entries else f": {result.summary}"
+            print(f"{bug.id}: {describe(result)}{reason}", flush=True)
     finally:
         pool.shutdown(cancel_futures=True)
     return is_complete

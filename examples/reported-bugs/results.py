@@ -30,13 +30,15 @@ class Bug:
     packages: list[str] = field(default_factory=list)
     fails_as: str = ""
     fails_with: str = ""
+    fails_at: str = ""
 
     def packages_of(self, version: str) -> list[str]:
         return [package.replace("{version}", version) for package in self.packages]
 
-    def can_be(self, kind: str, cause: str) -> bool:
-        """Returns whether a finding has the reported symptom."""
-        return kind == (self.fails_as or self.kind) and self.fails_with in ("", cause)
+    def can_be(self, kind: str, cause: str, requests: list[str]) -> bool:
+        """Returns whether a finding with faults at these requests has the reported symptom."""
+        has_kind = kind == (self.fails_as or self.kind)
+        return has_kind and self.fails_with in ("", cause) and self.fails_at in ("", *requests)
 
 
 @dataclass(frozen=True)

@@ -107,7 +107,8 @@ class Checkout:
         for found in [result, *result["further"]]:
             if found.get("reproduced") and found.get("replay"):
                 entry = Entry(found["kind"], found["cause"], found["found_after_ms"] / 1000)
-                if self.bug.can_be(entry.kind, entry.cause):
+                requests = [fault.get("request", "") for fault in found["faults"]]
+                if self.bug.can_be(entry.kind, entry.cause, requests):
                     replay = [*search.replay, "--replay", found["replay"]]
                     entry = replace(entry, fixed=self.test(self.bug.fixed, replay)["verdict"])
                 entries.append(entry)

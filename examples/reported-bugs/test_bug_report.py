@@ -13,7 +13,7 @@ from render import render
 from results import Attempt, Entry, ReportError, read_bugs, read_results, store
 from runner import SEARCHES, Checkout
 
-BUG = replace(read_bugs()[0], kind="lost", fails_as="", fails_with="", installer="")
+BUG = replace(read_bugs()[0], kind="lost", fails_as="", fails_with="", fails_at="", installer="")
 
 # The replay `removed.toml` holds on the fixed release, and every other replay fails.
 SIM = """
@@ -26,6 +26,7 @@ if "--replay" in sys.argv:
 assert release.endswith(AFFECTED)
 found = [
     {"kind": kind, "cause": "hang", "replay": replay, "reproduced": 1, "found_after_ms": 2000}
+    | {"faults": []}
     for kind, replay in (FINDINGS[:1] if "--fail-fast" in sys.argv else FINDINGS)
 ]
 result = {"verdict": "violated" if found else "held", "summary": "", "seconds": 3, "text": ""}
@@ -63,10 +64,11 @@ def test_a_missing_build_names_its_place(tmp_path: Path, monkeypatch: pytest.Mon
         Checkout(Path("sim"), BUG)
 
 
-def test_a_finding_needs_the_cause_that_tells_the_bug_from_another_of_its_release() -> None:
-    bug = replace(BUG, fails_with="stop-at-gap")
-    assert bug.can_be("lost", "stop-at-gap")
-    assert not bug.can_be("lost", "hang")
+def test_a_cause_or_a_request_tells_the_bug_from_another_of_its_release() -> None:
+    bug = replace(BUG, fails_with="hang", fails_at="Produce")
+    assert bug.can_be("lost", "hang", ["", "Produce"])
+    assert not bug.can_be("lost", "stop-at-gap", ["Produce"])
+    assert not bug.can_be("lost", "hang", ["Fetch"])
 
 
 def test_a_search_replaces_only_its_own_result(tmp_path: Path) -> None:
