@@ -14,6 +14,7 @@ mod observed;
 mod outputs;
 mod replication;
 mod samples;
+mod signature;
 mod steps;
 mod system;
 mod topics;
@@ -47,6 +48,7 @@ use self::log::Journal;
 pub use self::log::{InvalidLog, Observation, ObservationLog};
 pub use self::observed::{Control, Observed};
 pub use self::samples::{Conversion, Sample, TextForm, ValueType};
+pub use self::signature::Signature;
 pub use self::steps::{Slot, StepEvent, StepResult, Steps, names_only_entity};
 pub use self::system::{Check, DirectServer, WrittenFile};
 pub use self::topics::{TopicRequests, TopicTraffic, Turn};
@@ -440,33 +442,6 @@ pub struct Client {
     pub session_timeout: Option<Duration>,
     pub max_poll_interval: Option<Duration>,
     pub transaction_timeouts: BTreeMap<Name, Duration>,
-}
-
-/// What the traffic and the output of a process say about its software.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-pub struct Signature {
-    /// The version of each library that named itself in ApiVersions.
-    pub libraries: BTreeMap<String, String>,
-    /// Its client IDs and the names of its assignors.
-    pub names: BTreeSet<String>,
-    /// Whether its fetches name the epoch of their leader.
-    #[serde(default)]
-    pub sends_leader_epochs: bool,
-    pub logs_like_spring: bool,
-    pub logs_like_quix: bool,
-    pub logs_like_reactor: bool,
-    pub runs_bytewax: bool,
-}
-
-impl Signature {
-    pub fn is_librdkafka(&self) -> bool {
-        let mut names = self.libraries.keys();
-        names.any(|name| name.contains("rdkafka") || name.starts_with("confluent-kafka-"))
-    }
-
-    pub fn is_source_connector(&self) -> bool {
-        self.names.iter().any(|name| name.starts_with("connector-producer-"))
-    }
 }
 
 /// The readable part of a partition.

@@ -182,7 +182,7 @@ fn an_earlier_failure_of_the_same_call_gives_the_place() {
 fn the_last_stack_trace_before_a_hang_is_its_place_unless_the_work_went_on() {
     for goes_on in [false, true] {
         let mut builder = Builder::new();
-        builder.inputs(4).handle(0..1);
+        builder.inputs(4).handle(0..1).client().has_started = true;
         let at = builder.history.active;
         builder.wait(5_000);
         if goes_on {

@@ -139,7 +139,7 @@ fn secrets_stay_out_of_the_replay_file_and_the_printed_commands() {
 fn one_value_of_a_file_can_have_several_claims() {
     let test = read("[test]\nclaim = 'lost=0, duplicated=0'", spec()).unwrap();
     let found = Vec::from_iter(test.claims.iter().map(ToString::to_string));
-    assert_eq!(found, ["lost = 0", "duplicated = 0", "stuck = 0"]);
+    assert_eq!(found, ["duplicated = 0", "lost = 0", "stuck = 0"]);
 }
 
 #[test]

@@ -109,8 +109,21 @@ impl Shapes {
         faults
     }
 
-    /// Returns formats that differ much from those of earlier chains. A few chains then have every
-    /// pair of formats.
+    /// Returns how many pairs in a set of formats no earlier chain had. Compression hides how a
+    /// batch is laid out, so each pair counts once with it and once without.
+    fn new_pairs(&self, formats: &BTreeSet<Action>) -> usize {
+        let is_compressed = formats.contains(&Compression);
+        let is_new = |pair: &[&Action; 2]| {
+            !self.earlier_formats.iter().any(|earlier| {
+                earlier.contains(&Compression) == is_compressed
+                    && pair.iter().all(|format| earlier.contains(format))
+            })
+        };
+        let pairs = formats.iter().flat_map(|one| formats.range(one..).map(move |it| [one, it]));
+        pairs.filter(is_new).count()
+    }
+
+    /// Returns formats that have many new pairs, or else differ much from those of earlier chains.
     fn draw_formats(&mut self, rng: &mut Rng) -> Vec<Fault> {
         let candidates = (0..FORMAT_CANDIDATES).map(|_| {
             let actions = self.formats.iter().map(|format| format.action);
@@ -118,7 +131,8 @@ impl Shapes {
         });
         let chosen = candidates.max_by_key(|candidate| {
             let earlier = self.earlier_formats.iter();
-            earlier.map(|formats| formats.symmetric_difference(candidate).count()).min()
+            let distances = earlier.map(|formats| formats.symmetric_difference(candidate).count());
+            (self.new_pairs(candidate), distances.min())
         });
         let chosen = chosen.unwrap_or_default();
         let mut faults = self.formats.clone();
