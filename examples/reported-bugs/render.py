@@ -10,7 +10,7 @@ INTRODUCTION = """\
 Each bug has [a test](../examples/reported-bugs/README.md) of the real software, in the release with the bug and in the one with its fix.
 The reports were [selected by symptom](../examples/reported-bugs/SELECTION.md). They were then used to improve the search, so they do not estimate how many other bugs it finds.
 
-Each search has one job, seed 1 and otherwise default options. Two searches ran at a time, on two cores. The times are real time until the search first saw the bug.
+Each search has one job, seed 1 and otherwise default options. The searches shared two cores with other work, so an idle machine covers more in the same budget. The times are real time until the search first saw the bug.
 
 | Result | Meaning |
 |---|---|

@@ -149,7 +149,6 @@ fn every_supported_response_version_round_trips() {
     }
 }
 
-/// Consumers that subscribe to all topics exclude these.
 #[test]
 fn an_old_client_gets_another_error_for_an_offset_that_is_not_available() {
     let listed = |error| {
@@ -167,6 +166,7 @@ fn an_old_client_gets_another_error_for_an_offset_that_is_not_available() {
     assert_eq!(over_the_wire(5, &sent), sent);
 }
 
+/// Consumers that subscribe to all topics exclude these.
 #[test]
 fn topics_that_coordinators_keep_their_state_in_are_marked_as_internal() {
     let (sample, _) = responses::RESPONSES
