@@ -20,9 +20,6 @@ VERDICT_EXIT_CODES = (0, 1, 3)
 class Search:
     title: str
     options: tuple[str, ...]
-    # The further options that stop at the first bug, and those that list all.
-    first_bug: tuple[str, ...] = ("--fail-fast",)
-    all_bugs: tuple[str, ...] = ()
     # The options that a replay needs too.
     replay: tuple[str, ...] = ()
     # The commit of the program, if it is not that of the checkout.
@@ -36,9 +33,7 @@ SEARCHES = {
     "long": Search("Ten minutes", TEN_MINUTES),
     "d4085b1c": Search(
         "Ten minutes with `d4085b1c`",
-        (*TEN_MINUTES, "--isolate"),
-        first_bug=(),
-        all_bugs=("--keep-going",),
+        (*TEN_MINUTES, "--isolate", "--keep-going"),
         replay=("--isolate",),
         commit="d4085b1c",
     ),
@@ -91,18 +86,8 @@ class Checkout:
         return result
 
     def attempt(self, search: Search, commit: str) -> Attempt:
-        """Searches the affected release for a failure that the fixed release does not have.
-
-        To save time, the search first stops at its first bug. It is repeated with its whole budget
-        only if that is another bug than the reported one.
-        """
-        attempt = self.search(search, search.first_bug, commit)
-        if attempt.entries and not attempt.catch:
-            return self.search(search, search.all_bugs, commit)
-        return attempt
-
-    def search(self, search: Search, options: Sequence[str], commit: str) -> Attempt:
-        result = self.test(self.bug.affected, [*search.options, *options])
+        """Searches the affected release for a failure that the fixed release does not have."""
+        result = self.test(self.bug.affected, search.options)
         entries = []
         for found in [result, *result["further"]]:
             if found.get("reproduced") and found.get("replay"):

@@ -27,7 +27,7 @@ assert release.endswith(AFFECTED)
 found = [
     {"kind": kind, "cause": "hang", "replay": replay, "reproduced": 1, "found_after_ms": 2000}
     | {"faults": []}
-    for kind, replay in (FINDINGS[:1] if "--fail-fast" in sys.argv else FINDINGS)
+    for kind, replay in FINDINGS
 ]
 result = {"verdict": "violated" if found else "held", "summary": "", "seconds": 3, "text": ""}
 print(json.dumps(result | (found[0] if found else {}) | {"further": found[1:]}))
