@@ -80,7 +80,7 @@ class Checkout:
         return output
 
     def test(self, version: str, options: Sequence[str]) -> dict[str, Any]:
-        output = self.run(version, ["--json", *options])
+        output = self.run(version, ["--json", "--verbose", *options])
         result: dict[str, Any] = json.loads(output.read_text())
         output.with_name("report.txt").write_text(result["text"])
         return result
