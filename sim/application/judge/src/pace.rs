@@ -62,6 +62,11 @@ fn count_requests(history: &History) -> usize {
         + submissions.count()
 }
 
+/// Returns the number of requests that some inputs are expected to cause.
+pub fn requests_for(baseline: &Baseline, inputs: usize) -> usize {
+    inputs * count_requests(&baseline.history) / baseline.history.inputs().len().max(1)
+}
+
 /// Returns whether the application sends fewer requests than it gets inputs.
 pub fn works_in_batches(baseline: &Baseline) -> bool {
     count_requests(&baseline.history) < baseline.history.inputs().len()

@@ -5,12 +5,14 @@ mod repeats;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
 
 use seedlog::collections::CollectTree as _;
 use seedlog::message::Api;
 use seedlog::time::Instant;
 use serde::{Deserialize, Serialize};
 
+pub use self::repeats::Rank;
 use crate::baseline::Baseline;
 use crate::broadcast::{DroppedInput, dropped_input};
 use crate::call::TableName;
@@ -102,6 +104,9 @@ pub struct Entry {
     /// Whether it was aborted because it needed too much of the budget.
     #[serde(skip)]
     pub is_too_slow: bool,
+    /// An essential case has this once the search has confirmed a failure.
+    #[serde(skip)]
+    cost_per_bug: Option<Duration>,
 }
 
 impl Entry {
@@ -115,6 +120,7 @@ impl Entry {
             is_at_recovery: false,
             is_extension: false,
             is_too_slow: false,
+            cost_per_bug: None,
         }
     }
 
@@ -309,7 +315,7 @@ pub struct Coverage {
     /// The main fault of each round that has violated a claim.
     failed: Vec<Fault>,
     /// Whether the search has confirmed a failure, so that it can no longer pass.
-    pub has_bug: bool,
+    has_bug: bool,
     pub inputs: u64,
     pub not_judged: BTreeMap<Reason, u64>,
     /// The processes that have resumed at an offset that they did not look up.
@@ -463,11 +469,11 @@ impl Coverage {
         let has_urgent = pending.iter().any(|(_, _, is_urgent)| *is_urgent);
         // A short case comes first even if it needs a new trial.
         let has_short =
-            pending.iter().any(|(_, entry, is_urgent)| *is_urgent && !entry.case.is_long());
+            pending.iter().any(|(id, _, is_urgent)| *is_urgent && !self.rank(*id).waits);
         let wants_only_urgent = has_urgent || self.extent == Extent::Essential;
-        let candidates = pending.into_iter().filter(|(_, entry, is_urgent)| {
+        let candidates = pending.into_iter().filter(|(id, entry, is_urgent)| {
             let is_postponed_as_optional = wants_only_urgent && !is_urgent;
-            let is_postponed_as_long = has_short && entry.case.is_long();
+            let is_postponed_as_long = has_short && self.rank(*id).waits;
             !is_postponed_as_optional
                 && !is_postponed_as_long
                 && state.is_none_or(|state| entry.fits(state))
@@ -479,12 +485,9 @@ impl Coverage {
                 && !entry.is_at_recovery
                 && !entry.case.is_backlog_alone()
                 && !entry.case.main_fault().is_recurring();
-            match is_urgent {
-                true => (false, false, 0, false, *id),
-                false => {
-                    (self.repeats(&entry.case), !entry.is_extension, entry.attempts, can_wait, *id)
-                }
-            }
+            let optional =
+                (self.repeats(&entry.case), !entry.is_extension, entry.attempts, can_wait);
+            (is_urgent.then(|| self.rank(*id)), (!is_urgent).then_some(optional), *id)
         });
         let is_chain_due = best.is_none_or(|(_, entry, _)| {
             let may_wait = !entry.is_extension && self.chains_in_a_row < CHAINS_PER_PLANNED_CASE;
@@ -555,6 +558,9 @@ impl Coverage {
         }
         self.adapt_plan(baseline, trial);
         self.add_recoveries(baseline, trial);
+        if self.has_bug {
+            self.order_for_further_bugs(baseline);
+        }
     }
 
     /// Returns the result of the round in which a trial has violated a claim.

@@ -1,13 +1,44 @@
-//! Recognizes the cases that would only repeat a known failure, so that they run last.
+//! Orders the cases after a failure. The quick ones run first, and those that would repeat it last.
+
+use std::time::Duration;
 
 use super::{Coverage, Entry};
+use crate::baseline::Baseline;
 use crate::fault::Fault;
-use crate::plan::{Case, includes};
+use crate::plan::{Case, costs_per_bug, includes};
 
 /// After this many faults of one class have failed at a site, the others are expected to fail too.
 const FAILURES_PER_CLASS: usize = 3;
 
+/// The order of the essential cases.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Rank {
+    /// Whether it is a long case that waits for all short ones.
+    pub(super) waits: bool,
+    cost_per_bug: Option<Duration>,
+    id: usize,
+}
+
 impl Coverage {
+    pub const fn has_bug(&self) -> bool {
+        self.has_bug
+    }
+
+    /// Notes that a failure is confirmed. A search for a pass must run every essential case, so
+    /// their costs do not matter to it. A search for further bugs may end before it has run them.
+    pub fn order_for_further_bugs(&mut self, baseline: &Baseline) {
+        self.has_bug = true;
+        let essential = || self.entries.iter().filter(|entry| entry.case.is_essential);
+        let costs = costs_per_bug(baseline, essential().map(|entry| &entry.case));
+        let entries = self.entries.iter_mut().filter(|entry| entry.case.is_essential);
+        entries.zip(costs).for_each(|(entry, cost)| entry.cost_per_bug = Some(cost));
+    }
+
+    pub fn rank(&self, id: usize) -> Rank {
+        let Entry { ref case, cost_per_bug, .. } = self.entries[id];
+        Rank { waits: case.is_long() && !self.has_bug, cost_per_bug, id }
+    }
+
     /// Lets the other cases come before those that include the faults of a failure.
     pub fn avoid(&mut self, faults: &[Fault]) {
         if !faults.is_empty() && !self.avoided.iter().any(|known| includes(faults, known)) {

@@ -11,9 +11,16 @@ use serde::{Deserialize, Serialize};
 use super::traffic::lookup_timeout;
 use crate::baseline::Baseline;
 use crate::fault::{Action, Class, Fault, RECURRENCE, main_fault};
+use crate::pace::requests_for;
 
 /// The usual time for the steps of a fault that replaces instances or restarts brokers.
 const DEPLOY_TIME: Duration = Duration::from_secs(25);
+/// The usual real time of a round and of a request, on the simulated clock.
+const ROUND_COST: Duration = Duration::from_secs(1);
+const REQUEST_COST: Duration = Duration::from_millis(5);
+/// The usual speed of that clock while inputs arrive, and while the application waits.
+const BUSY_SPEED: u32 = 5;
+const IDLE_SPEED: u32 = 50;
 
 /// Where in the inputs of its round a fault fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]
@@ -88,7 +95,19 @@ impl Case {
         Rng::from_number(hash).below(count)
     }
 
-    /// Estimates how long it takes.
+    /// Estimates its real time. This uses no measured speed, so that it is the same on any machine.
+    pub(super) fn cost(&self, baseline: &Baseline) -> Duration {
+        let duration = self.duration(baseline);
+        if !baseline.history.clock.is_simulated() {
+            return duration;
+        }
+        let inputs = self.faults.iter().filter_map(|fault| fault.inputs).sum();
+        let requests = u32::try_from(requests_for(baseline, inputs)).unwrap_or(u32::MAX);
+        let speed = if self.is_long() { IDLE_SPEED } else { BUSY_SPEED };
+        ROUND_COST + REQUEST_COST * requests + duration / speed
+    }
+
+    /// Estimates how long it takes on the application's clock.
     pub fn duration(&self, baseline: &Baseline) -> Duration {
         let timing = baseline.timing;
         let mut duration = Duration::from_secs(2) + timing.gap;

@@ -31,6 +31,7 @@ use self::calls::{CallGroup, main_calls};
 pub use self::case::{Case, Position};
 use self::chain::Chains;
 pub use self::chain::includes;
+pub(crate) use self::order::costs_per_bug;
 use self::order::{Ranked, Tier};
 pub use self::races::{may_be_reply, race_at};
 pub use self::records::Obstacle;

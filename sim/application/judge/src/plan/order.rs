@@ -1,10 +1,12 @@
 //! Orders the cases: the essential ones first, and the classes in turn by their risk.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use seedlog::collections::CompactSort as _;
 
 use super::case::{Case, Position};
+use crate::baseline::Baseline;
 use crate::fault::{Action, Class, Fault};
 
 /// The order of the cases in one class: by tier, and then by the other fields.
@@ -93,7 +95,7 @@ impl Ranked {
 
 /// Returns how many of 54 public bug reports had a trigger of this class. The races are those among
 /// 50 further reports.
-const fn frequency(class: Class) -> usize {
+const fn frequency(class: Class) -> u8 {
     match class {
         Class::Deploys => 15,
         Class::Load => 11,
@@ -104,6 +106,21 @@ const fn frequency(class: Class) -> usize {
         Class::Operations => 4,
         Class::BadRecords => 3,
     }
+}
+
+/// Returns what each case is expected to cost for each bug that it finds. `cases` has the most
+/// promising ones of each class first, so the second is taken to find half as much as the first.
+pub fn costs_per_bug<'a>(
+    baseline: &Baseline,
+    cases: impl Iterator<Item = &'a Case>,
+) -> Vec<Duration> {
+    let mut counts: BTreeMap<Class, u32> = BTreeMap::new();
+    let costs = cases.map(|case| {
+        let count = counts.entry(case.class()).or_default();
+        *count += 1;
+        case.cost(baseline) * *count / u32::from(frequency(case.class()))
+    });
+    costs.collect()
 }
 
 /// Returns whether a fault under load tests all that a costly single fault does.
@@ -145,7 +162,8 @@ pub fn sort(mut ranked: Vec<Ranked>) -> Vec<Case> {
         let tier = rank.tier.stage();
         let count = counts.entry(tier).or_default().entry(class).or_default();
         // Long faults keep their order, which begins with the shortest.
-        let order = if tier == Tier::Long { 0 } else { *count * 1_000 / frequency(class) };
+        let turn = *count * 1_000 / usize::from(frequency(class));
+        let order = if tier == Tier::Long { 0 } else { turn };
         *rank = Rank { tier, order, position: Position::Middle, ..*rank };
         *count += 1;
     }

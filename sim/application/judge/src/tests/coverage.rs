@@ -2,6 +2,7 @@
 
 use seedlog::message::Api;
 
+use crate::clock::ClockKind;
 use crate::coverage::{Coverage, Status};
 use crate::fault::Action;
 use crate::fixtures::Sent::Written;
@@ -65,4 +66,23 @@ fn a_round_that_has_run_a_new_error_branch_is_extended_before_other_optional_cas
     assert_eq!(coverage.entries.len(), planned);
     let next = std::iter::from_fn(|| coverage.take(None)).find(|job| !job.case.is_essential);
     assert_eq!(next.unwrap().case.faults, [&job.case.faults[..], &job.case.faults].concat());
+}
+
+#[test]
+fn after_a_bug_a_quick_fault_no_longer_waits_for_minutes_of_steady_input() {
+    let mut baseline = copier();
+    baseline.history.observed.clock = ClockKind::Simulated;
+    let is_rebalance_first = |has_bug| {
+        let mut coverage = Coverage::new(Plan::new(&baseline, &plan_scope()));
+        if has_bug {
+            coverage.order_for_further_bugs(&baseline);
+        }
+        let first = std::iter::from_fn(|| coverage.take(None)).find_map(|job| {
+            let [fault] = &job.case.faults[..] else { return None };
+            Some(fault.action).filter(|it| matches!(it, Action::Rebalance | Action::SteadyInput))
+        });
+        first == Some(Action::Rebalance)
+    };
+    assert!(!is_rebalance_first(false));
+    assert!(is_rebalance_first(true));
 }

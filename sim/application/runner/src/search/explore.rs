@@ -120,7 +120,7 @@ impl Exploration<'_> {
         let sequence = self.sequence.as_ref().map(lock);
         let mut coverage = lock(&self.coverage);
         sequence.into_iter().for_each(|mut sequence| sequence.close(&mut coverage));
-        coverage.has_bug = true;
+        coverage.order_for_further_bugs(self.baseline);
         failures.bug_faults().for_each(|faults| coverage.avoid(faults));
     }
 

@@ -65,9 +65,9 @@ impl Slot {
     }
 
     /// The essential cases that a trial has left over keep their place in the plan.
-    fn priority(&self) -> impl Ord + use<> {
+    fn priority(&self, coverage: &Coverage) -> impl Ord + use<> {
         let Job { id, case } = &self.batch.jobs[0];
-        (!case.is_essential, self.is_postponed, case.is_essential.then(|| (case.is_long(), *id)))
+        (!case.is_essential, self.is_postponed, case.is_essential.then(|| coverage.rank(*id)))
     }
 
     /// Gives back the cases. Those that have a result get it afterward.
@@ -136,11 +136,11 @@ impl Sequence {
             });
             self.planned += 1;
         }
-        for slot in self.slots.iter_mut().filter(|_| coverage.has_bug) {
+        for slot in self.slots.iter_mut().filter(|_| coverage.has_bug()) {
             // The first case may have become a repetition since the trial was planned.
             slot.is_postponed = coverage.repeats(&slot.batch.jobs[0].case);
         }
-        self.slots.make_contiguous().compact_sort_by_key(Slot::priority);
+        self.slots.make_contiguous().compact_sort_by_key(|slot| slot.priority(coverage));
     }
 
     pub fn start_next(&mut self, startable: Startable) -> Option<Batch> {

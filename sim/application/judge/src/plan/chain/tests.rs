@@ -163,12 +163,15 @@ fn essential_cases_that_repeat_a_failure_wait_only_if_a_pass_is_impossible() {
     let urgent = |has_bug| {
         let mut coverage = Coverage::new(Plan::new(&copier(), &plan_scope()));
         coverage.extent = Extent::Essential;
-        coverage.has_bug = has_bug;
+        if has_bug {
+            coverage.order_for_further_bugs(&copier());
+        }
         coverage.avoid(&known);
         Vec::from_iter(std::iter::from_fn(|| coverage.take(None)).map(|job| job.case))
     };
     let (repeats, others): (Vec<Case>, Vec<Case>) =
         urgent(false).into_iter().partition(|case| includes(&case.faults, &known));
     assert!(!repeats.is_empty());
-    assert_eq!(urgent(true), others);
+    let faults = |cases: Vec<Case>| BTreeSet::from_iter(cases.into_iter().map(|case| case.faults));
+    assert_eq!(faults(urgent(true)), faults(others));
 }
