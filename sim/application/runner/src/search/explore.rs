@@ -39,7 +39,7 @@ const GRACE: Duration = Duration::from_secs(3);
 const MIN_STARTS: usize = 10;
 
 /// Once a bug is confirmed, no pass depends on the essential cases. They then get only this much
-/// time beyond the budget.
+/// time beyond the budget, or beyond that moment if it is later.
 const OVERTIME_WITH_BUG: Duration = Duration::from_mins(3);
 /// From then on, one case may use only this part of the budget.
 const MIN_CASES_PER_BUDGET: u32 = 4;
@@ -393,8 +393,8 @@ impl Search<'_> {
         exploration.soft_deadline += started.elapsed();
         exploration.deadline += started.elapsed();
         if failures.has_bug() && test.extent == Extent::Unlimited {
-            exploration.deadline =
-                exploration.deadline.min(exploration.soft_deadline + OVERTIME_WITH_BUG);
+            let end = exploration.soft_deadline.max(Instant::now()) + OVERTIME_WITH_BUG;
+            exploration.deadline = exploration.deadline.min(end);
             exploration.max_case_time = Some(test.budget / MIN_CASES_PER_BUDGET);
         }
         Ok(())
