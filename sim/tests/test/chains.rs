@@ -60,6 +60,30 @@ fn a_stale_broker_and_a_quota_harm_only_a_service_that_is_wrong_about_them() {
 }
 
 #[test]
+fn a_setting_of_the_brokers_harms_only_a_service_that_relies_on_another() {
+    let delay = "action = 'rebalance-delay'";
+    let append_time = "action = 'log-append-time'";
+    let Some(directory) = &project("settings", "exits") else { return };
+    expect(replay(directory, &[delay, append_time], &[]), 0, "held");
+    let Some(directory) = &project("append-time", "needs-create-time") else { return };
+    expect(replay(directory, &[append_time], &[]), 1, "LogAppendTime");
+    let own = ["--set", "broker.log.message.timestamp.type=CreateTime"];
+    expect(replay(directory, &[append_time], &own), 3, "undecided");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_service_that_cannot_wait_for_its_group_or_outlive_its_producer_is_stuck() {
+    let Some(directory) = &project("impatient", "impatient") else { return };
+    expect(replay(directory, &["action = 'rebalance-delay'"], &[]), 1, "stuck");
+    let Some(directory) = &project("expiry", "transactions") else { return };
+    let quiet = "action = 'quiet-period'\nrequest = 'EndTxn'";
+    expect(replay(directory, &[quiet], &[]), 0, "held");
+    let output = expect(replay(directory, &["action = 'producer-expiry'", quiet], &[]), 1, "stuck");
+    assert!(output.contains("INVALID_PRODUCER_ID_MAPPING"), "{output}");
+}
+
+#[test]
 fn an_error_that_kafka_does_not_return_is_refused() {
     let Some(directory) = &project("impossible-error", "exits") else { return };
     let fault = "action = 'retriable-error'\nrequest = 'Heartbeat'\nerror = 'UNKNOWN_MEMBER_ID'";

@@ -8,7 +8,7 @@ import time
 import traceback
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
-from confluent_kafka import Consumer, KafkaError, Producer
+from confluent_kafka import TIMESTAMP_CREATE_TIME, Consumer, KafkaError, KafkaException, Producer
 
 PR_GET_TSC = 25
 PR_TSC_SIGSEGV = 2
@@ -17,9 +17,10 @@ mode = sys.argv[1]
 servers = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
 acks = 1 if mode == "acks-1" else "all"
 throttled = []
-producer = Producer(
-    {**servers, "delivery.timeout.ms": 200_000, "acks": acks, "throttle_cb": throttled.append}
-)
+settings = {"delivery.timeout.ms": 200_000, "acks": acks, "throttle_cb": throttled.append}
+if mode == "transactions":
+    settings = {"transactional.id": "copy"}
+producer = Producer(servers | settings)
 consumer = Consumer(
     {**servers, "group.id": "copy", "auto.offset.reset": "earliest", "enable.auto.commit": False}
 )
@@ -64,6 +65,25 @@ def on_delivery(error, message):
     os._exit(1)
 
 
+def on_assign(consumer, partitions):
+    if mode == "impatient" and time.monotonic() - subscribed_at > 2:
+        time.sleep(1_000_000)
+
+
+def copy_in_transaction(orders):
+    """Never recovers from an error."""
+    try:
+        producer.begin_transaction()
+        for order in orders:
+            producer.produce("invoices", order.value(), order.key())
+        positions = consumer.position(consumer.assignment())
+        producer.send_offsets_to_transaction(positions, consumer.consumer_group_metadata())
+        producer.commit_transaction()
+    except KafkaException:
+        traceback.print_exc()
+        time.sleep(1_000_000)
+
+
 def spin():
     while True:
         pass
@@ -85,10 +105,18 @@ if "PORT" in os.environ:
     threading.Thread(target=health.serve_forever, daemon=True).start()
 if mode == "spins":
     threading.Thread(target=spin, daemon=True).start()
-consumer.subscribe(["orders"])
+if mode == "transactions":
+    producer.init_transactions()
+subscribed_at = time.monotonic()
+consumer.subscribe(["orders"], on_assign=on_assign)
 while True:
     orders = consumer.consume(100, timeout=0 if mode == "polls" else 0.2)
+    if mode == "transactions" and orders:
+        copy_in_transaction(orders)
+        continue
     for order in orders:
+        if mode == "needs-create-time" and order.timestamp()[0] != TIMESTAMP_CREATE_TIME:
+            continue
         values = [value for _, value in order.headers() or []]
         if mode == "needs-chain" and len(values) > 20 and not all(values):
             continue

@@ -24,6 +24,9 @@ macro_rules! record_actions {
             | Action::RepeatedHeaders
             | Action::SkewedKeys
             | Action::SkewedTimestamps
+            | Action::RebalanceDelay
+            | Action::LogAppendTime
+            | Action::ProducerExpiry
     };
 }
 pub(super) use record_actions;

@@ -13,6 +13,7 @@ pub mod load;
 mod model;
 mod parse;
 pub mod records;
+mod settings;
 mod state;
 mod table;
 
@@ -268,6 +269,7 @@ impl Fault {
     pub fn affects_later_rounds(&self) -> bool {
         self.action.adds_instance()
             || self.action.changes_version()
+            || self.action.is_setting()
             || self.action == Action::SkewedKeys
             || self.partitions.is_some()
     }

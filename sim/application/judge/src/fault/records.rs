@@ -29,6 +29,8 @@ pub enum RecordFault {
     SmallBatches,
     RepeatedHeaders,
     SkewedKeys,
+    /// The cluster has started with the settings of this action.
+    Setting(Action),
 }
 
 impl RecordFault {
@@ -58,6 +60,7 @@ impl RecordFault {
             Action::SmallBatches => RecordFault::SmallBatches,
             Action::RepeatedHeaders => RecordFault::RepeatedHeaders,
             Action::SkewedKeys => RecordFault::SkewedKeys,
+            action if action.is_setting() => RecordFault::Setting(action),
             other => unreachable!("{other:?} does not change records"),
         })
     }
@@ -67,7 +70,7 @@ impl RecordFault {
         if let RecordFault::BadRecords(defects) = self {
             return defects.contains(&Defect::NullValue) || defects.contains(&Defect::OldTime);
         }
-        self != RecordFault::RepeatedInput
+        !matches!(self, RecordFault::RepeatedInput | RecordFault::Setting(_))
     }
 }
 
@@ -85,6 +88,9 @@ pub(super) fn describe(fault: &Fault, name: &str) -> String {
         Action::MalformedRecord if let Some(count) = fault.attempts => {
             return format!("{name} got {} in a row", counted(count, "malformed record"));
         }
+        Action::RebalanceDelay => "the first partitions of its group after Kafka's usual 3 s",
+        Action::LogAppendTime => "topics with LogAppendTime",
+        Action::ProducerExpiry => "brokers that forget an idle producer after 5 minutes",
         Action::LargeBatches => "inputs in large batches",
         Action::SmallBatches => "each input in a batch of its own",
         Action::RepeatedHeaders => "inputs with many unknown headers, some with the same name",

@@ -257,4 +257,14 @@ actions! {
         Properties::new(Impact::MovesLeaders).variant_of(&[BrokerRestart, Failover]),
         "Each broker in turn restarts, and all but the first come back at another address.",
         "The first stays available as a bootstrap server.";
+    RebalanceDelay: Load, Properties::new(Impact::None),
+        "The first member of an empty group waits 3 s for its partitions.",
+        "That is Kafka's default for `group.initial.rebalance.delay.ms`. Other trials do not wait.";
+    LogAppendTime: Load, Properties::new(Impact::None),
+        "Brokers replace the timestamp of each record with their own time.",
+        "That is `log.message.timestamp.type=LogAppendTime`. Windows, joins, steps and fixed \
+         sequences do not get it.";
+    ProducerExpiry: Load, Properties::new(Impact::None),
+        "Kafka forgets an idle producer after five minutes instead of a week.",
+        "A transactional application gets this with its `quiet-period`.";
 }

@@ -45,8 +45,8 @@ const LARGE: BacklogLimits = BacklogLimits {
 };
 
 fn case(faults: Vec<Fault>, is_essential: bool) -> Option<Case> {
-    let adds_partitions = faults.iter().any(|fault| fault.partitions.is_some());
-    let position = if adds_partitions { Position::First } else { Position::Middle };
+    let changes_cluster = faults.iter().any(|it| it.partitions.is_some() || it.action.is_setting());
+    let position = if changes_cluster { Position::First } else { Position::Middle };
     (!faults.is_empty()).then_some(Case { faults, position, is_essential })
 }
 
@@ -88,9 +88,18 @@ impl Planner<'_> {
         let is_only_class = self.scope.classes == [Class::Load];
         let largest = case(Vec::from_iter(self.backlog_above_queues()), is_only_class);
         essential
+            .chain(case(self.settings(), !self.baseline.has_slow_start()))
             .chain(largest)
             .chain(further.into_iter().filter_map(|faults| case(faults, false)))
             .collect()
+    }
+
+    /// Returns the settings of the brokers with which any other fault can be combined.
+    pub(super) fn settings(&self) -> Vec<Fault> {
+        let has_group = self.processes().into_iter().any(|it| self.baseline.history.is_member(it));
+        let actions = has_group.then_some(RebalanceDelay).into_iter().chain([LogAppendTime]);
+        let faults = actions.filter_map(|action| self.at_receiver(action));
+        faults.filter(|fault| self.obstacle(fault).is_none()).collect()
     }
 
     /// Lets some faults fire under steady input, if the test can have any.

@@ -84,14 +84,28 @@ impl Planner<'_> {
         }
         let position =
             if fault.request == Target::Registry { Position::Startup } else { Position::Middle };
+        let expiry = self.expiry_in(&fault);
         // What follows the end of the poll interval is the same for each store.
         let is_essential = !self.is_at_further_store(&fault)
             || self
                 .poll_interval(&fault.process)
                 .is_none_or(|interval| time <= interval.max(Limits::REAL_WAIT));
         let tier = if is_essential { Tier::Long } else { Tier::Other };
-        let faults = vec![self.at_position(lasting(fault, time), position)];
+        let fault = self.at_position(lasting(fault, time), position);
+        let position = if expiry.is_some() { Position::First } else { position };
+        let faults = expiry.into_iter().chain([fault]).collect();
         Ranked::new(tier, 0, Case { faults, position, is_essential })
+    }
+
+    /// Returns the setting with which a quiet period outlasts a transactional ID. A two-phase
+    /// commit relies on Kafka keeping that ID.
+    fn expiry_in(&self, fault: &Fault) -> Option<Fault> {
+        let history = &self.baseline.history;
+        let processes = self.processes();
+        let has_transactions = history.requests.keys().any(|kind| kind.api == Api::EndTxn);
+        let has_two_phases = processes.iter().any(|it| two_phase_timeout(history, it).is_some());
+        let applies = fault.action == QuietPeriod && has_transactions && !has_two_phases;
+        self.at_receiver(ProducerExpiry).filter(|_| applies)
     }
 
     fn kafka_outages(&self, process: &str) -> Vec<Fault> {

@@ -56,6 +56,8 @@ pub enum Obstacle {
     Steps,
     #[error("the outputs may still depend on the deleted inputs")]
     OldInputs,
+    #[error("the outputs may depend on the timestamps of the inputs")]
+    Timestamps,
 }
 
 impl Obstacle {
@@ -118,7 +120,13 @@ impl Obstacle {
             RecordFault::Retention => {
                 (baseline.buffers || history.is_fixed).then_some(Obstacle::OldInputs)
             }
-            RecordFault::ElectionInBacklog
+            RecordFault::Setting(LogAppendTime) => {
+                let has_own_times = history.is_fixed || history.steps.exist();
+                (has_own_times || may_join || baseline.has_windows())
+                    .then_some(Obstacle::Timestamps)
+            }
+            RecordFault::Setting(_)
+            | RecordFault::ElectionInBacklog
             | RecordFault::LargeBatches
             | RecordFault::SmallBatches
             | RecordFault::RepeatedHeaders

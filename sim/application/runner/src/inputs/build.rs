@@ -193,6 +193,7 @@ pub fn build(test: &Test, workspace: &Workspace) -> Result<Inputs, InputError> {
         keeps_ids_short: false,
         control: None,
         can_add_partitions: can_add_partitions(test),
+        settings: Vec::new(),
         limits: topic_limits(test)?,
         variants: Vec::new(),
         warnings,

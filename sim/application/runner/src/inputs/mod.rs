@@ -51,6 +51,7 @@ use self::template::{Template, Values};
 use self::tokens::MAX_TOKENS;
 pub use self::tokens::{COMMON_PREFIX_TOKENS, Finder, entity_number, token, uuid};
 pub use self::variants::Variant;
+use crate::fault::Action;
 pub use crate::fault::{Defect, MAX_PADDED_BYTES};
 use crate::history::{Control, Partition};
 use crate::secrets::Secret;
@@ -109,6 +110,8 @@ pub struct Inputs {
     pub control: Option<Control>,
     /// Whether a trial may begin with more partitions.
     pub can_add_partitions: bool,
+    /// The faults with whose settings the cluster for these inputs starts.
+    pub settings: Vec<Action>,
     pub limits: TopicLimits,
     pub variants: Vec<Variant>,
     pub warnings: Vec<String>,
@@ -313,6 +316,8 @@ impl Inputs {
     /// because an application may write to the partition from which it has read.
     pub fn cluster_setup(&self, test: &Test) -> Result<Setup, InputError> {
         let mut setup = test.setup.clone();
+        let settings = self.settings.iter().flat_map(|action| action.broker_settings());
+        setup.overrides.extend(settings.map(|(name, value)| format!("broker.{name}={value}")));
         let count = self.streams[0].topic.partitions;
         let input = test.inputs.first().filter(|given| self.has_topic(&given.name));
         if !test.has_steps() && input.is_some_and(|given| given.partitions != count) {

@@ -73,11 +73,13 @@ impl Search<'_> {
             && !self.skipped.actions.iter().any(|skipped| action.is_skipped_by(*skipped))
     }
 
-    /// Returns the faults that a real cluster rules out.
+    /// Returns the faults that a real cluster or the user's settings rule out.
     fn impossible_actions(&self) -> Vec<Action> {
-        let Some(kafka) = self.context.kafka else { return Vec::new() };
+        let Context { test, kafka, .. } = *self.context;
+        let is_unsupported =
+            |action| kafka.is_some_and(|it| it.unsupported_reason(action).is_some());
         let all = Action::VARIANTS.iter().copied();
-        all.filter(|action| kafka.unsupported_reason(*action).is_some()).collect()
+        all.filter(|action| is_unsupported(*action) || test.fixes_setting_of(*action)).collect()
     }
 
     /// Returns whether a test holds without an impossible action only if `--skip` names it.

@@ -83,7 +83,7 @@ use crate::code::Sources;
 use crate::coverage::Extent;
 use crate::debugger::Debugger;
 use crate::diagnosis::Cause;
-use crate::fault::Class;
+use crate::fault::{Action, Class};
 use crate::history::Destination;
 use crate::intent::Intent;
 use crate::plan::Shard;
@@ -397,6 +397,14 @@ fn add_defaults(setup: &mut Setup, is_replicated: bool) -> Result<(), SpecError>
 }
 
 impl Test {
+    /// Returns whether the user has chosen a setting of the brokers that a fault would change.
+    pub(crate) fn fixes_setting_of(&self, action: Action) -> bool {
+        action.broker_settings().iter().any(|(name, _)| {
+            let text = parse(&self.setup, &self.setup.overrides);
+            text.is_ok_and(|text| server_settings(&text).iter().any(|given| given == name))
+        })
+    }
+
     /// Combines the options of the command line with a scenario file.
     ///
     /// # Errors

@@ -21,7 +21,8 @@ use self::stage::Stage;
 use super::{Case, Planner, Position, early_kill};
 use crate::fault::Action::{self, *};
 use crate::fault::{
-    EPOCH_ERRORS, Fault, MAX_SLOW_MILLIS, REPLICATION_ERRORS, retriable_errors, temporary_statuses,
+    Class, EPOCH_ERRORS, Fault, MAX_SLOW_MILLIS, REPLICATION_ERRORS, retriable_errors,
+    temporary_statuses,
 };
 
 /// The numbers of faults in a chain, each as often as it is drawn.
@@ -41,6 +42,10 @@ pub(super) struct Chains {
     pool: Pool,
     shapes: Shapes,
     rng: Rng,
+    /// The possible settings of the brokers. They have their own generator, so that a setting that
+    /// the user has fixed or skipped leaves the rest of each chain as it is.
+    settings: Vec<Fault>,
+    settings_rng: Rng,
     drawn: BTreeSet<Vec<Fault>>,
     /// The faults of each known failure.
     avoided: Vec<Vec<Fault>>,
@@ -72,12 +77,14 @@ impl Chains {
     /// `singles` are the single faults of the plan.
     pub fn new(planner: &Planner<'_>, singles: &[Fault]) -> Chains {
         let scope = planner.scope;
+        let seed =
+            scope.seed ^ (scope.shard.index << 32) ^ (u64::from(scope.earlier_searches) << 48);
         Chains {
             pool: Pool::new(planner, singles),
             shapes: Shapes::new(planner),
-            rng: Rng::from_number(
-                scope.seed ^ (scope.shard.index << 32) ^ (u64::from(scope.earlier_searches) << 48),
-            ),
+            rng: Rng::from_number(seed),
+            settings: if scope.has_any(&[Class::Load]) { planner.settings() } else { Vec::new() },
+            settings_rng: Rng::from_number(!seed),
             drawn: BTreeSet::new(),
             avoided: Vec::new(),
         }
@@ -90,7 +97,7 @@ impl Chains {
         }
     }
 
-    /// Draws a new chain. `begins_trial` says whether it may choose the partitions.
+    /// Draws a new chain. `begins_trial` says whether it may choose its cluster.
     pub fn draw(&mut self, begins_trial: bool) -> Option<Case> {
         (0..MAX_DRAWS).find_map(|_| {
             // A shape alone costs little, because nothing has to recover.
@@ -100,11 +107,15 @@ impl Chains {
                 return None;
             }
             let mut faults = self.shapes.draw(&mut self.rng, begins_trial, &links);
-            let has_own_partitions = faults.iter().any(Fault::affects_later_rounds);
+            if begins_trial && !links.is_empty() {
+                let settings = self.settings.iter().filter(|_| self.settings_rng.chance(1, 5));
+                faults.splice(..0, settings.cloned());
+            }
+            let has_own_cluster = faults.iter().any(Fault::affects_later_rounds);
             faults.extend(links);
             let is_known = self.avoided.iter().any(|failure| includes(&faults, failure));
             let is_new = !faults.is_empty() && !is_known && self.drawn.insert(faults.clone());
-            let position = if has_own_partitions { Position::First } else { Position::Middle };
+            let position = if has_own_cluster { Position::First } else { Position::Middle };
             is_new.then(|| Case::new(faults, position, false))
         })
     }

@@ -117,6 +117,8 @@ impl Target {
             Some("a proxy cannot crash a broker or move a leader")
         } else if action == Action::Retention {
             Some("a test deletes no records on a real cluster")
+        } else if action.is_setting() {
+            Some("a test changes no settings of a real cluster")
         } else if action == Action::SlowBroker && self.brokers.len() == 1 {
             Some("it needs at least two brokers")
         } else if matches!(action, Action::CommittedTransactions | Action::AbortedTransactions)

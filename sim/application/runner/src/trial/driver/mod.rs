@@ -124,7 +124,10 @@ pub fn drive(
     root: &Path,
     recording: Option<PathBuf>,
 ) -> Result<Option<Finished>, Fatal> {
-    let inputs = context.inputs.clone().with_partitions(purpose.partitions());
+    let mut inputs = context.inputs.clone().with_partitions(purpose.partitions());
+    if context.kafka.is_none() {
+        inputs.settings.extend(purpose.settings().filter(|it| !context.test.fixes_setting_of(*it)));
+    }
     let context = &Context { inputs: &inputs, ..*context };
     let sockets = SocketThread::start().map_err(|source| ClusterError::Runtime { source })?;
     let _runtime = sockets.enter();

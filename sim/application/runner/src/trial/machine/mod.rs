@@ -54,6 +54,7 @@ pub use self::stall::Evidence;
 use super::error::{Fatal, Stall, Stop};
 use super::record::{End, Finished, Job};
 use crate::baseline::Baseline;
+use crate::fault::{self, Fault};
 use crate::history::{Evaluations, History};
 use crate::instance::Instance;
 use crate::process::Server;
@@ -95,10 +96,18 @@ impl Purpose<'_> {
         matches!(self, Purpose::Faults { is_rerun: true, .. })
     }
 
+    fn first_faults(&self) -> &[Fault] {
+        if let Purpose::Faults { first, .. } = self { &first.case.faults } else { &[] }
+    }
+
+    /// Returns the faults of the first round that are settings of the brokers.
+    pub fn settings(&self) -> impl Iterator<Item = fault::Action> {
+        self.first_faults().iter().map(|fault| fault.action).filter(|action| action.is_setting())
+    }
+
     /// Returns the number of partitions that the first workload asks for.
     pub fn partitions(&self) -> Option<u32> {
-        let Purpose::Faults { first, .. } = self else { return None };
-        let mut workloads = first.case.faults.iter().filter(|fault| fault.action.is_workload());
+        let mut workloads = self.first_faults().iter().filter(|fault| fault.action.is_workload());
         workloads.find_map(|fault| fault.partitions?.try_into().ok())
     }
 }

@@ -139,6 +139,7 @@ impl App<'_> {
                     .extend((result == Some(Change::Impossible)).then_some(fault));
                 return result.is_some();
             }
+            RecordFault::Setting(_) => {}
             RecordFault::LargeBatches => round.format.is_large = true,
             RecordFault::SmallBatches => round.format.is_small = true,
             RecordFault::RepeatedHeaders => round.repeats_headers = true,
@@ -177,7 +178,9 @@ impl App<'_> {
     fn is_possible(&self, fault: RecordFault) -> bool {
         // The records of a key must stay in one partition for the whole trial.
         let can_move_keys = self.inputs.can_add_partitions && self.history.inputs().is_empty();
+        let lacks_setting = matches!(fault, RecordFault::Setting(action) if !self.inputs.settings.contains(&action));
         (fault != RecordFault::SkewedKeys || can_move_keys)
+            && !lacks_setting
             && self.baseline.is_some_and(|baseline| Obstacle::find(baseline, fault).is_none())
     }
 
