@@ -62,7 +62,7 @@ def search_all(bugs: list[Bug], name: str, jobs: int) -> bool:
 def parse_arguments(bugs: list[Bug]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="scripts/bug-report", description=__doc__)
     add = parser.add_argument
-    add("names", nargs="*", metavar="NAME", help="an ID, or a type of software (default: all)")
+    add("names", nargs="*", metavar="NAME", help="an ID, a type of software, new or benchmark")
     add("--search", choices=SEARCHES, default="default", help="the column of the report to run")
     add("--missing", action="store_true", help="leave out the bugs with a result in that column")
     add("--jobs", metavar="N", type=int, default=1, help="the number of searches at a time")
@@ -71,7 +71,7 @@ def parse_arguments(bugs: list[Bug]) -> argparse.Namespace:
     only("--render", action="store_true", help="only write the report from the stored results")
     only("--check", action="store_true", help="only check that the report is up to date")
     arguments = parser.parse_intermixed_args()
-    names = {bug.id for bug in bugs} | {bug.software for bug in bugs}
+    names = {name for bug in bugs for name in bug.names}
     if unknown := set(arguments.names) - names:
         parser.error(f"unknown name {min(unknown)}; choose from: {' '.join(sorted(names))}")
     if arguments.jobs < 1:
@@ -85,7 +85,7 @@ def main() -> int:
     bugs = read_bugs()
     arguments = parse_arguments(bugs)
     names = set(arguments.names)
-    chosen = [bug for bug in bugs if not names or names & {bug.id, bug.software}]
+    chosen = [bug for bug in bugs if not names or names & bug.names]
     if arguments.missing:
         results = read_results(RESULTS)
         chosen = [bug for bug in chosen if arguments.search not in results.get(bug.id, {})]

@@ -1,6 +1,6 @@
 """Writes the results as Markdown."""
 
-from results import Attempt, Bug, Results
+from results import FIRST_ATTEMPT, Attempt, Bug, Results
 from runner import SEARCHES
 
 INTRODUCTION = """\
@@ -8,7 +8,7 @@ INTRODUCTION = """\
 
 `scripts/bug-report` writes this file from [the results](reported-bugs.json).
 Each bug has [a test](../examples/reported-bugs/README.md) of the real software, in the release with the bug and in the one with its fix.
-The reports were [selected by symptom](../examples/reported-bugs/SELECTION.md). They were then used to improve the search, so they do not estimate how many other bugs it finds.
+The reports were [selected by symptom](../examples/reported-bugs/SELECTION.md).
 
 Each search has one job, seed 1 and otherwise default options. The searches shared two cores with other work, so an idle machine covers more in the same budget. The times are real time until the search first saw the bug.
 
@@ -19,6 +19,17 @@ Each search has one job, seed 1 and otherwise default options. The searches shar
 | missed | The test held. |
 | undecided | The test gave no verdict. |
 """
+NEW_REPORTS = """\
+## New reports
+
+This list was closed before any search ran, and each test was written without reading the fix. The first attempt has the default budget, and is never repeated.\
+"""
+BENCHMARK = """\
+## The benchmark
+
+These reports were used to improve the search, so they do not estimate how many other bugs it finds.\
+"""
+TITLES = {FIRST_ATTEMPT: "First attempt"} | {name: it.title for name, it in SEARCHES.items()}
 
 
 def describe(attempt: Attempt | None) -> str:
@@ -36,12 +47,12 @@ def row(cells: list[str]) -> str:
 def totals(bugs: list[Bug], results: Results) -> str:
     rows = ["| Search | Caught | Caught in services | Not run | Commits |", "|---|---|---|---|---|"]
     services = [bug for bug in bugs if bug.software == "service"]
-    for name, search in SEARCHES.items():
+    for name, title in TITLES.items():
         attempts = {bug.id: a for bug in bugs if (a := results.get(bug.id, {}).get(name))}
         caught = {bug_id for bug_id, attempt in attempts.items() if attempt.catch}
         commits = sorted({f"`{attempt.commit}`" for attempt in attempts.values()})
         cells = [
-            search.title,
+            title,
             f"**{len(caught)} of {len(bugs)}**",
             f"{sum(bug.id in caught for bug in services)} of {len(services)}",
             str(len(bugs) - len(attempts)),
@@ -53,8 +64,8 @@ def totals(bugs: list[Bug], results: Results) -> str:
 
 
 def table(bugs: list[Bug], results: Results) -> str:
-    names = [name for name in SEARCHES if any(name in attempts for attempts in results.values())]
-    titles = ["Report", "Year", "In", "Symptom", *(SEARCHES[name].title for name in names)]
+    names = [name for name in TITLES if any(name in results.get(bug.id, {}) for bug in bugs)]
+    titles = ["Report", "Year", "In", "Symptom", *(TITLES[name] for name in names)]
     rows = [row(titles), "|---" * len(titles) + "|"]
     for bug in bugs:
         cells = [f"[{bug.id}](#{bug.id})", str(bug.year), bug.software, bug.kind]
@@ -73,7 +84,10 @@ def details(bug: Bug) -> list[str]:
 
 
 def render(bugs: list[Bug], results: Results) -> str:
-    blocks = [INTRODUCTION.rstrip(), "## Results", totals(bugs, results), table(bugs, results)]
+    blocks = [INTRODUCTION.rstrip()]
+    for is_new, heading in ((True, NEW_REPORTS), (False, BENCHMARK)):
+        if chosen := [bug for bug in bugs if bug.is_new == is_new]:
+            blocks += [heading, totals(chosen, results), table(chosen, results)]
     blocks.append("## The bugs")
     for bug in bugs:
         blocks += details(bug)

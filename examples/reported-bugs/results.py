@@ -9,6 +9,7 @@ from pathlib import Path
 DIRECTORY = Path(__file__).resolve().parent
 ROOT = DIRECTORY.parent.parent
 BUGS = DIRECTORY / "bugs"
+FIRST_ATTEMPT = "first"
 
 
 class ReportError(Exception):
@@ -26,11 +27,18 @@ class Bug:
     affected: str
     fixed: str
     note: str = ""
+    # Whether it was drawn to measure first attempts, with a test written without the fix.
+    is_new: bool = False
     installer: str = ""
     packages: list[str] = field(default_factory=list)
     fails_as: str = ""
     fails_with: str = ""
     fails_at: str = ""
+
+    @property
+    def names(self) -> set[str]:
+        """The names that select it on the command line."""
+        return {self.id, self.software, "new" if self.is_new else "benchmark"}
 
     def packages_of(self, version: str) -> list[str]:
         return [package.replace("{version}", version) for package in self.packages]
@@ -96,11 +104,15 @@ def read_results(path: Path) -> Results:
 
 
 def store(path: Path, bug: Bug, search: str, attempt: Attempt) -> None:
-    """Replaces the attempt of this search. Several processes may call this at the same time."""
+    """Replaces the attempt of this search. Several processes may call this at the same time.
+
+    The first attempt at a new bug is kept, because later ones may profit from its result.
+    """
     with Path(__file__).open() as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         results = read_results(path)
-        results.setdefault(bug.id, {})[search] = attempt
+        attempts = results.setdefault(bug.id, {})
+        attempts[FIRST_ATTEMPT if bug.is_new and not attempts else search] = attempt
         temporary = path.with_suffix(".tmp")
         temporary.write_text(json.dumps(results, default=asdict, indent=2, sort_keys=True) + "\n")
         temporary.replace(path)

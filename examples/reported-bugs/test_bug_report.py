@@ -10,10 +10,10 @@ import pytest
 import runner
 from bug_report import REPORT, RESULTS
 from render import render
-from results import Attempt, Entry, ReportError, read_bugs, read_results, store
+from results import Attempt, Bug, Entry, ReportError, read_bugs, read_results, store
 from runner import SEARCHES, Checkout
 
-BUG = replace(read_bugs()[0], kind="lost", fails_as="", fails_with="", fails_at="", installer="")
+BUG = Bug(read_bugs()[0].id, "", 2026, "service", "lost", "", affected="1.0", fixed="1.1")
 
 # The replay `removed.toml` holds on the fixed release, and every other replay fails.
 SIM = """
@@ -82,6 +82,18 @@ def test_a_search_replaces_only_its_own_result(tmp_path: Path) -> None:
     text = render([BUG], read_results(path))
     assert "| Default budget | **0 of 1** |" in text
     assert "| Ten minutes | **1 of 1** |" in text
+
+
+def test_a_later_search_does_not_replace_the_first_attempt_at_a_new_bug(tmp_path: Path) -> None:
+    path = tmp_path / "results.json"
+    path.write_text("{}")
+    bug = replace(BUG, is_new=True)
+    store(path, bug, "default", Attempt("0000000", "held", "", 1, []))
+    caught = Attempt("0000000", "violated", "", 1, [Entry("lost", "hang", 1, "held")])
+    store(path, bug, "default", caught)
+    text = render([bug], read_results(path))
+    assert "| First attempt | **0 of 1** |" in text
+    assert "| Default budget | **1 of 1** |" in text
 
 
 def test_the_report_is_up_to_date() -> None:
