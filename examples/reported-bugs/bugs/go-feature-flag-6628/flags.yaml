@@ -1,0 +1,6 @@
+discount:
+  variations:
+    granted: true
+    denied: false
+  defaultRule:
+    variation: granted
