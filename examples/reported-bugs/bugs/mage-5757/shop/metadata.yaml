@@ -1,0 +1,3 @@
+project_type: standalone
+project_uuid: shop
+help_improve_mage: false
