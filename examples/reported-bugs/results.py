@@ -30,6 +30,8 @@ class Bug:
     # Whether it was drawn to measure first attempts, with a test written without the fix.
     is_new: bool = False
     installer: str = ""
+    # The interpreter for pip, if it is not that of the old packages.
+    python: str = ""
     packages: list[str] = field(default_factory=list)
     fails_as: str = ""
     fails_with: str = ""

@@ -1,6 +1,7 @@
 """Installs the releases of a bug, and runs `sim test` on them."""
 
 import json
+import os
 import shutil
 import subprocess
 import tempfile
@@ -47,7 +48,9 @@ def install(bug: Bug, version: str) -> Path:
             raise ReportError(f"no registry has it: put your build of {version} into {release}")
         return release
     packages = bug.packages_of(version)
-    if subprocess.call([DIRECTORY / "install", release, BUGS / bug.id, bug.installer, *packages]):
+    command = [str(DIRECTORY / "install"), str(release), str(BUGS / bug.id), bug.installer]
+    environment = os.environ | ({"PYTHON": bug.python} if bug.python else {})
+    if subprocess.call([*command, *packages], env=environment):
         raise ReportError(f"cannot install {' '.join(packages)}")
     return release
 
