@@ -178,9 +178,12 @@ impl App<'_> {
     fn is_possible(&self, fault: RecordFault) -> bool {
         // The records of a key must stay in one partition for the whole trial.
         let can_move_keys = self.inputs.can_add_partitions && self.history.inputs().is_empty();
-        let lacks_setting = matches!(fault, RecordFault::Setting(action) if !self.inputs.settings.contains(&action));
+        if let RecordFault::Setting(action) = fault
+            && !self.inputs.settings.contains(&action)
+        {
+            return false;
+        }
         (fault != RecordFault::SkewedKeys || can_move_keys)
-            && !lacks_setting
             && self.baseline.is_some_and(|baseline| Obstacle::find(baseline, fault).is_none())
     }
 
