@@ -11,6 +11,7 @@ use super::threads::{CURRENT_THREAD, GOROUTINE, Stack, TASK};
 use super::{Excerpt, Place, places_in};
 use crate::call::{Operation, Protocol};
 use crate::diagnosis::{RequestType, SentRequest, Software, recognize};
+use crate::history::Signature;
 use crate::text::contains_any;
 
 /// All these lists have parts of frames and statements, in lower case.
@@ -236,10 +237,10 @@ impl<'a> Thread<'a> {
     }
 }
 
-/// Says why a client commits while no thread waits for that.
-fn background_commit(trial: &Finished, process: &str) -> Option<String> {
-    let signature = trial.history.signatures.get(process)?;
-    let software = recognize(signature).client();
+/// Says why a client commits while no thread waits for that. A framework may commit from a task of
+/// its own, so the settings of its client explain nothing.
+pub(super) fn background_commit(signature: &Signature) -> Option<String> {
+    let software = recognize(signature);
     let is_java = signature.libraries.contains_key("apache-kafka-java");
     let reason = if software == Software::Librdkafka {
         "librdkafka does that because of enable.auto.commit, or after an asynchronous commit()"
@@ -291,7 +292,8 @@ impl Sender {
         }
         let is_elsewhere = threads.iter().any(|thread| !thread.places.is_empty())
             && threads.iter().all(Thread::is_elsewhere);
-        let text = background_commit(trial, request.by.process()).filter(|_| is_elsewhere)?;
+        let signature = trial.history.signatures.get(request.by.process())?;
+        let text = background_commit(signature).filter(|_| is_elsewhere)?;
         Some(Sender { request: request.clone(), origin: Origin::Library(text), stack: Vec::new() })
     }
 }

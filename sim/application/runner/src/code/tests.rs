@@ -4,11 +4,12 @@ use seedlog::time::Instant;
 use seedlog_judge::trial::RequestDump;
 
 use super::frames::in_text;
+use super::sender::background_commit;
 use super::{Excerpt, Origin, Place, Sender, Sources, TrialLog};
 use crate::call::{Call, CallError, Failure};
 use crate::diagnosis::{RequestType, SentRequest};
 use crate::fixtures::Builder;
-use crate::history::Hang;
+use crate::history::{Hang, Signature};
 use crate::plan::{Case, Position};
 use crate::secrets::Secrets;
 use crate::trial::{Finished, Job, Note};
@@ -145,6 +146,15 @@ fn a_commit_needs_evidence_for_its_place_and_for_the_background() {
     assert_eq!(commit(dump, "acknowledge(message)"), "");
     assert_eq!(commit("", "consumer.poll(1)"), "");
     assert_eq!(commit(&dump.replace("/srv", "/opt"), "consumer.poll(1)"), "");
+}
+
+#[test]
+fn the_commit_of_a_framework_is_not_taken_for_an_automatic_one_of_its_client() {
+    let mut signature = Signature::default();
+    signature.libraries.insert("aiokafka".into(), "0.14.0".into());
+    assert!(background_commit(&signature).unwrap().contains("enable_auto_commit"));
+    signature.names.insert("faust".into());
+    assert_eq!(background_commit(&signature), None);
 }
 
 fn fail(call: &mut Call) {
