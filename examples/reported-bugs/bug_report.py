@@ -62,7 +62,8 @@ def search_all(bugs: list[Bug], name: str, jobs: int) -> bool:
 def parse_arguments(bugs: list[Bug]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="scripts/bug-report", description=__doc__)
     add = parser.add_argument
-    add("names", nargs="*", metavar="NAME", help="an ID, a type of software, new or benchmark")
+    selection = "an ID, a type of software, `new` or `benchmark` (default: all)"
+    add("names", nargs="*", metavar="NAME", help=selection)
     add("--search", choices=SEARCHES, default="default", help="the column of the report to run")
     add("--missing", action="store_true", help="leave out the bugs with a result in that column")
     add("--jobs", metavar="N", type=int, default=1, help="the number of searches at a time")

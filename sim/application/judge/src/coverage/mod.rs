@@ -486,8 +486,8 @@ impl Coverage {
                 && !entry.case.is_backlog_alone()
                 && !entry.case.main_fault().is_recurring();
             let optional =
-                (self.repeats(&entry.case), !entry.is_extension, entry.attempts, can_wait);
-            (is_urgent.then(|| self.rank(*id)), (!is_urgent).then_some(optional), *id)
+                || (self.repeats(&entry.case), !entry.is_extension, entry.attempts, can_wait);
+            (is_urgent.then(|| self.rank(*id)), (!is_urgent).then(optional), *id)
         });
         let is_chain_due = best.is_none_or(|(_, entry, _)| {
             let may_wait = !entry.is_extension && self.chains_in_a_row < CHAINS_PER_PLANNED_CASE;

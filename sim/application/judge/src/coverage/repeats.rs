@@ -28,8 +28,8 @@ impl Coverage {
     /// their costs do not matter to it. A search for further bugs may end before it has run them.
     pub fn order_for_further_bugs(&mut self, baseline: &Baseline) {
         self.has_bug = true;
-        let essential = || self.entries.iter().filter(|entry| entry.case.is_essential);
-        let costs = costs_per_bug(baseline, essential().map(|entry| &entry.case));
+        let essential = self.entries.iter().filter(|entry| entry.case.is_essential);
+        let costs = costs_per_bug(baseline, essential.map(|entry| &entry.case));
         let entries = self.entries.iter_mut().filter(|entry| entry.case.is_essential);
         entries.zip(costs).for_each(|(entry, cost)| entry.cost_per_bug = Some(cost));
     }

@@ -265,6 +265,6 @@ actions! {
         "That is `log.message.timestamp.type=LogAppendTime`. Windows, joins, steps and fixed \
          sequences do not get it.";
     ProducerExpiry: Load, Properties::new(Impact::None),
-        "Kafka forgets an idle producer after five minutes instead of a week.",
+        "Kafka forgets an idle transactional producer after five minutes instead of a week.",
         "A transactional application gets this with its `quiet-period`.";
 }

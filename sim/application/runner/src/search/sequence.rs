@@ -64,7 +64,7 @@ impl Slot {
         }
     }
 
-    /// The essential cases that a trial has left over keep their place in the plan.
+    /// The essential cases that a trial has left over keep their rank among the others.
     fn priority(&self, coverage: &Coverage) -> impl Ord + use<> {
         let Job { id, case } = &self.batch.jobs[0];
         (!case.is_essential, self.is_postponed, case.is_essential.then(|| coverage.rank(*id)))
