@@ -41,7 +41,7 @@ fn a_recovery_within_its_bound_holds_and_an_unexplained_one_is_pointed_out() {
 #[test]
 #[ignore = "slow"]
 fn a_consumer_that_exits_after_ten_minutes_or_spins_is_stuck() {
-    for mode in ["exits-late", "spins-after-error"] {
+    for mode in ["exits-late", "spins-after-error", "logs-forever", "wakes-forever"] {
         let Some(directory) = &project(mode, mode) else { return };
         expect(replay(directory, &[FAILED_SEND], &[]), 1, "were stuck");
     }

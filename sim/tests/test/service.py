@@ -6,6 +6,7 @@ import sys
 import threading
 import time
 import traceback
+from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 from confluent_kafka import TIMESTAMP_CREATE_TIME, Consumer, KafkaError, KafkaException, Producer
@@ -60,6 +61,10 @@ def on_delivery(error, message):
         time.sleep(200 if mode == "waits" else 595)
     if mode == "spins-after-error":
         spin()
+    while mode == "logs-forever":
+        print(error, file=sys.stderr)
+    if mode == "wakes-forever":
+        wake_each_other()
     if mode == "reads-ntp-time":
         ctypes.CDLL(None).adjtimex(ctypes.create_string_buffer(512))
     os._exit(1)
@@ -87,6 +92,12 @@ def copy_in_transaction(orders):
 def spin():
     while True:
         pass
+
+
+def wake_each_other():
+    with ThreadPoolExecutor(1) as pool:
+        while True:
+            pool.submit(int).result()
 
 
 def has_simulated_clock():

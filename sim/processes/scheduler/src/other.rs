@@ -38,6 +38,10 @@ impl Controller {
         match *self {}
     }
 
+    pub const fn note_progress(&self) {
+        match *self {}
+    }
+
     pub const fn skipped(&self) -> Duration {
         match *self {}
     }

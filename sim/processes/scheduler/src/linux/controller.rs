@@ -119,6 +119,11 @@ impl Controller {
         Some(Idle { deadline, exact_deadline })
     }
 
+    /// Declares that the application has made progress, so none of its threads has been spinning.
+    pub fn note_progress(&self) {
+        call_tracer(protocol::PROGRESS, [0; 2], &mut []);
+    }
+
     /// Returns the time that the driver has skipped. The rest has passed while threads worked.
     pub fn skipped(&self) -> Duration {
         to_duration(OWN_PAGE.skipped.load(Ordering::Relaxed))

@@ -13,6 +13,8 @@ pub const AWAIT_IDLE: u64 = 0x5eed_0001;
 pub const RESTING: u64 = 1;
 pub const STALLED: u64 = 2;
 pub const DEBUGGED: u64 = 3;
+/// Declares that the application has made progress.
+pub const PROGRESS: u64 = 0x5eed_0002;
 /// Declares that the next command of the calling thread is a server.
 pub const PREPARE_SERVER: u64 = 0x5eed_0003;
 /// The response is the usage, in JSON.

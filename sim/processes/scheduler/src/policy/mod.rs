@@ -7,14 +7,17 @@
 //! The tracer removes a thread from the policy and from its own tables in one step. An unknown ID
 //! is therefore a bug, and every method but [`Policy::add`] panics for one.
 
+mod spinning;
 #[cfg(test)]
 mod tests;
 mod work;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+pub use self::spinning::MAX_SPIN_DELAY;
+use self::spinning::Spinning;
 use self::work::Workload;
-pub use self::work::{MAX_CLOCK_READS, MAX_SPIN_DELAY, Work, has_long_delays};
+pub use self::work::{MAX_CLOCK_READS, Work, has_long_delays};
 use crate::Activity;
 
 /// A duration, or a time on the monotonic clock.
@@ -70,7 +73,7 @@ struct Position {
 struct Thread {
     class: Class,
     workload: Workload,
-    is_waiting: bool,
+    waiting_since: Option<Nanos>,
     is_paused: bool,
     /// Whether its turn has come during a pause.
     is_overdue: bool,
@@ -131,7 +134,7 @@ impl Policy {
         let thread = Thread {
             class,
             workload: Workload::new(self.seed, key, class),
-            is_waiting: true,
+            waiting_since: Some(self.now),
             is_paused: false,
             is_overdue: false,
             position: None,
@@ -159,8 +162,11 @@ impl Policy {
     /// Takes a thread out of all queues, and ends its wait.
     fn dequeue(&mut self, id: Id) {
         self.urgent.retain(|other| *other != id);
+        let now = self.now;
         let thread = self.thread(id);
-        thread.is_waiting = false;
+        if let Some(since) = thread.waiting_since.take() {
+            thread.workload.spinning.add_wait(now - since);
+        }
         if let Some(Position { queue, entry }) = thread.position.take() {
             let was_queued = self.queue(queue).remove(&entry);
             assert!(was_queued, "the position of a thread is in its queue");
@@ -192,12 +198,12 @@ impl Policy {
             };
             self.enqueue(id, queue, round_up(deadline.max(self.now) + 1, STEP));
         }
-        self.thread(id).is_waiting = true;
+        self.thread(id).waiting_since = Some(self.now);
     }
 
     /// Ends the wait of a thread. It does not end a delay.
     pub fn wake(&mut self, id: Id) {
-        if self.thread(id).is_waiting {
+        if self.thread(id).waiting_since.is_some() {
             self.make_ready(id);
         }
     }
@@ -232,6 +238,13 @@ impl Policy {
             if delay.precision == Precision::Exact { Queue::Exact } else { Queue::Timeouts };
         self.enqueue(id, queue, self.now + delay.time);
         true
+    }
+
+    /// Takes the system calls so far for work, however many they were.
+    pub fn note_progress(&mut self) {
+        for thread in self.threads.values_mut() {
+            thread.workload.spinning = Spinning::default();
+        }
     }
 
     pub fn set_paused(&mut self, id: Id, is_paused: bool) {

@@ -87,29 +87,54 @@ fn a_thread_that_polls_lets_the_time_pass() {
     assert_eq!(stores[0].thread, 1);
 }
 
-/// Returns the time in which a thread does some work in a loop.
-fn time_for(activity: Activity, work: &[Work]) -> Nanos {
+const MINUTE: Nanos = 60_000 * MILLISECOND;
+
+/// Returns the time in which a thread does 200,000 units of work. `after` follows each.
+fn time_for(activity: Activity, work: &[Work], mut after: impl FnMut(&mut Policy)) -> Nanos {
     let mut policy = Policy::new(0);
     policy.activity = activity;
     policy.add(1, Class::Application, 0);
-    for work in work {
+    for work in work.iter().cycle().take(200_000) {
         if policy.charge(1, *work) {
-            policy.advance_to(policy.deadlines().first.unwrap());
+            finish_delay(&mut policy);
         }
+        after(&mut policy);
     }
     policy.now() - START
 }
 
+fn finish_delay(policy: &mut Policy) {
+    policy.advance_to(policy.deadlines().first.unwrap());
+    assert_eq!(policy.choose(), Some(1));
+}
+
 #[test]
-fn a_thread_that_only_reads_the_clock_in_a_stall_soon_has_waited_ten_minutes() {
-    let minute = 60_000 * MILLISECOND;
-    let spin = |reads| [vec![Work::Send], vec![Work::ClockReads; reads]].concat();
-    assert!(time_for(Activity::Stalled, &spin(650)) > 10 * minute);
-    assert!(time_for(Activity::Resting, &spin(650)) < minute);
-    let polls_and_sends = spin(130).repeat(5);
-    assert!(time_for(Activity::Stalled, &polls_and_sends) < minute);
-    let starts = [Work::ClockReads; 650];
-    assert!(time_for(Activity::Stalled, &starts) < minute);
+fn a_thread_that_spins_in_a_stall_soon_has_waited_ten_minutes() {
+    let retry = [Work::Call, Work::Send, Work::Call, Work::File];
+    for work in [&[Work::Call][..], &[Work::File], &retry] {
+        assert!(time_for(Activity::Stalled, work, |_| {}) > 10 * MINUTE);
+        assert!(time_for(Activity::Resting, work, |_| {}) < MINUTE);
+    }
+}
+
+#[test]
+fn a_thread_also_spins_if_another_wakes_it_at_once() {
+    let is_woken = |policy: &mut Policy| {
+        policy.wait(1, None, Precision::Exact);
+        policy.wake(1);
+    };
+    assert!(time_for(Activity::Stalled, &[Work::Call], is_woken) > 10 * MINUTE);
+}
+
+#[test]
+fn a_thread_that_sleeps_or_makes_progress_does_not_spin() {
+    let sleeps = |policy: &mut Policy| {
+        policy.wait(1, Some(policy.now() + 2 * STEP), Precision::Exact);
+        finish_delay(policy);
+    };
+    assert_eq!(time_for(Activity::Stalled, &[Work::Call], sleeps), 200_000 * 3 * STEP);
+    let time = time_for(Activity::Working, &[Work::File], Policy::note_progress);
+    assert!(time < 20 * MILLISECOND);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! How much simulated time the work of one thread takes.
 
+use super::spinning::{CALLS_PER_DELAY, Spinning};
 use super::{Class, MILLISECOND, Nanos, Precision, STEP};
 use crate::Activity;
 use crate::random::{Stream, derive};
@@ -13,15 +14,10 @@ const CALL_COST: i64 = 40;
 pub const MAX_CLOCK_READS: i64 = 1_000;
 /// The delay after a spent budget grows by a millisecond for this many in a row, up to a limit.
 const BUDGETS_PER_MILLISECOND: i64 = 20;
-const MAX_BUSY_DELAY: Nanos = 10 * MILLISECOND;
+pub const MAX_BUSY_DELAY: Nanos = 10 * MILLISECOND;
 /// A thread that has spent this many budgets without a wait is taken to poll in a loop.
 const POLLING_BUDGETS: i64 = 1_000;
-const POLLING_DELAY: Nanos = 50 * MILLISECOND;
-/// In a stall, a thread is taken to spin once it has spent this many budgets since it last sent
-/// something. Each further one lengthens its delay, so that a long wait takes little real time.
-const SPINNING_BUDGETS: i64 = 200;
-const SPIN_DELAY_INCREMENT: Nanos = 10 * MILLISECOND;
-pub const MAX_SPIN_DELAY: Nanos = 2_000 * MILLISECOND;
+pub const POLLING_DELAY: Nanos = 50 * MILLISECOND;
 const MAX_SEND_STEPS: i64 = 3;
 const MAX_START_STEPS: i64 = 50;
 /// With long delays, the seed chooses one of these. One in that many calls is then delayed.
@@ -71,9 +67,7 @@ pub struct Workload {
     /// Whether a delay has ended its last step, and not a wait.
     was_delayed: bool,
     spent_budgets: i64,
-    /// The budgets in a stall since it last sent or waited. Until its first send, it may be
-    /// starting.
-    silent_budgets: Option<i64>,
+    pub spinning: Spinning,
     long_delays: u32,
 }
 
@@ -90,7 +84,7 @@ impl Workload {
             cost: 0,
             was_delayed: false,
             spent_budgets: 0,
-            silent_budgets: None,
+            spinning: Spinning::default(),
             long_delays: 0,
         }
     }
@@ -112,7 +106,6 @@ impl Workload {
         self.cost = 0;
         if !std::mem::take(&mut self.was_delayed) {
             self.spent_budgets = 0;
-            self.silent_budgets = self.silent_budgets.and(Some(0));
             self.long_delays = 0;
         }
     }
@@ -126,36 +119,30 @@ impl Workload {
         if activity != Activity::Working {
             self.long_delays = MAX_LONG_DELAYS;
         }
-        if work == Work::Send {
-            self.silent_budgets = Some(0);
-        }
         let is_debugged = activity == Activity::Debugged && self.class == Class::Application;
         let delay = match work {
-            Work::Send | Work::Call if is_debugged => self.spend(FILE_COST, activity),
+            Work::Send | Work::Call if is_debugged => self.spend(FILE_COST),
             Work::Start => Some(draw_delay(&mut self.durations, MAX_START_STEPS)),
             Work::Send => Some(draw_delay(&mut self.durations, MAX_SEND_STEPS)),
-            Work::File => self.spend(FILE_COST, activity),
-            Work::Call => self.spend(CALL_COST, activity),
-            Work::ClockReads => self.spend(BUDGET, activity),
+            Work::File => self.spend(FILE_COST),
+            Work::Call => self.spend(CALL_COST),
+            Work::ClockReads => self.spend(BUDGET),
         };
+        // A server only does what its clients ask for, and its delay would hold up all of them.
+        let may_spin = self.class == Class::Application && !is_debugged;
+        let calls = if work == Work::ClockReads { CALLS_PER_DELAY } else { 1 };
+        let spin_delay = if may_spin { self.spinning.add_calls(calls, activity) } else { None };
+        let delay = delay.into_iter().chain(spin_delay).max_by_key(|delay| delay.time);
         self.was_delayed = delay.is_some();
         delay
     }
 
-    fn spend(&mut self, cost: i64, activity: Activity) -> Option<Delay> {
+    fn spend(&mut self, cost: i64) -> Option<Delay> {
         self.cost += cost;
         if self.cost < BUDGET {
             return self.long_delay();
         }
         self.spent_budgets += 1;
-        let is_stalled = activity == Activity::Stalled;
-        self.silent_budgets =
-            self.silent_budgets.map(|count| if is_stalled { count + 1 } else { 0 });
-        let spins = self.silent_budgets.unwrap_or(0) - SPINNING_BUDGETS;
-        if spins > 0 {
-            let time = MAX_SPIN_DELAY.min(POLLING_DELAY + spins * SPIN_DELAY_INCREMENT);
-            return Some(Delay { time, precision: Precision::MayBeLate });
-        }
         if self.spent_budgets > POLLING_BUDGETS {
             return Some(Delay { time: POLLING_DELAY, precision: Precision::MayBeLate });
         }

@@ -125,7 +125,11 @@ impl Driver<'_> {
         let started = self.cluster.now();
         let before = self.progress();
         let wait = self.trial.wait();
-        let is_stalled = self.trial.is_stalled();
+        if self.trial.take_progress() {
+            scheduler.note_progress();
+        }
+        // A script works while the application stalls, and must not be taken to spin.
+        let is_stalled = self.trial.is_stalled() && !self.runs_script();
         let mut until = deadline.min(self.source.deadline().unwrap_or(deadline));
         until = until.min(self.prober.deadline.take().unwrap_or(until));
         if let Some(steps) = &self.steps {

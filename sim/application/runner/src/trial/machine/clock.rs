@@ -49,6 +49,8 @@ pub struct Clock {
     active: Instant,
     idle_since: WaitStart,
     stalled_since: WaitStart,
+    /// Whether there was progress since the driver last asked.
+    pub has_new_progress: bool,
     /// When the resolution was last at its finest.
     refined: WaitStart,
     deadline: Instant,
@@ -134,6 +136,7 @@ impl Clock {
     }
 
     pub fn record_progress(&mut self) {
+        self.has_new_progress = true;
         self.stalled_since = self.start_wait();
         self.refine();
     }

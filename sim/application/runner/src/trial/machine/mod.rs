@@ -224,8 +224,15 @@ impl<'a> Trial<'a> {
         let timing = app.baseline.map(|baseline| baseline.timing).filter(|_| !has_backlog);
         timing.is_some_and(|timing| {
             let usual = timing.per_input + timing.gap + timing.startup;
-            app.clock.stalled() > (usual * STALL_FACTOR).max(MIN_STALL)
+            // A start needs its time also if an earlier instance has stalled.
+            let ages = app.supervisor.running().map(|it| app.now().since(it.started_at));
+            ages.fold(app.clock.stalled(), Duration::min) > (usual * STALL_FACTOR).max(MIN_STALL)
         })
+    }
+
+    /// Returns whether the application has made progress since the last call.
+    pub fn take_progress(&mut self) -> bool {
+        std::mem::take(&mut self.app.clock.has_new_progress)
     }
 
     pub fn serving_instances(&self) -> Vec<Instance> {

@@ -40,6 +40,10 @@ impl Tracer {
                 });
                 Ok(self.suspend(id))
             }
+            protocol::PROGRESS => {
+                self.policy.note_progress();
+                Ok(SUCCESS)
+            }
             protocol::PREPARE_SERVER => {
                 self.thread(id).starts_server = true;
                 Ok(SUCCESS)
