@@ -71,8 +71,16 @@ fn is_retrying(history: &History, now: Instant) -> bool {
     failed_at.is_some_and(|at| now < at + MAX_SLACK * 2)
 }
 
+/// Returns whether the last call that has ended has failed.
+fn has_failing_calls(history: &History) -> bool {
+    let last = history.calls().iter().rfind(|it| it.executed.is_some() || it.failure.is_some());
+    last.is_some_and(|call| call.failure.is_some())
+}
+
 #[derive(Default)]
 pub struct Skipping {
+    /// When a record had last moved, at the last look.
+    active: Instant,
     pub idle_speed: Option<u32>,
     short_timers: u32,
 }
@@ -125,7 +133,10 @@ impl Driver<'_> {
         let started = self.cluster.now();
         let before = self.progress();
         let wait = self.trial.wait();
-        if self.trial.take_progress() {
+        // Records also move without progress, as while the application restores its state.
+        let has_moved =
+            std::mem::replace(&mut self.skipping.active, before.active) != before.active;
+        if self.trial.take_progress() || (has_moved && !has_failing_calls(self.trial.history())) {
             scheduler.note_progress();
         }
         // A script works while the application stalls, and must not be taken to spin.
