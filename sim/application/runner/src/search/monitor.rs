@@ -16,8 +16,8 @@ use crate::trial::Finished;
 #[derive(Default)]
 pub struct Monitor {
     pub first_reproduction: Mutex<Reproduction>,
-    /// The latest single rerun, which need not run again.
-    pub last_rerun: Mutex<Option<Finished>>,
+    /// A single rerun that need not run again. It is the latest that has failed, if any has.
+    pub kept_rerun: Mutex<Option<Finished>>,
     pub times: Mutex<Times>,
     pub topics: Mutex<TopicsSeen>,
     /// Every run without faults with the current form of the inputs, also the repeated ones.

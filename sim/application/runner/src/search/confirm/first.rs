@@ -18,10 +18,13 @@ pub struct Reproduction {
 }
 
 impl Reproduction {
+    pub(super) fn failure(&self) -> Option<&Suspect> {
+        self.attempt.as_ref()?.failures.first()
+    }
+
     /// Returns whether it has a failure that no further trial can explain away.
     pub fn is_conclusive(&self, baseline: &Baseline) -> bool {
-        let failure = self.attempt.as_ref().and_then(|attempt| attempt.failures.first());
-        failure.is_some_and(|failure| !may_be_dismissed(baseline, failure))
+        self.failure().is_some_and(|failure| !may_be_dismissed(baseline, failure))
     }
 }
 

@@ -127,8 +127,8 @@ impl Search<'_> {
         suspect: &Suspect,
         activity: &str,
     ) -> Result<Attempt, SearchError> {
-        let is_same = |trial: &Finished| trial.planned_faults() == faults;
-        let mut trials = Vec::from_iter(lock(&self.monitor.last_rerun).take().filter(is_same));
+        let is_same = |trial: &mut Finished| trial.planned_faults() == faults;
+        let mut trials = Vec::from_iter(lock(&self.monitor.kept_rerun).take_if(is_same));
         if self.confirms_exactly() && trials.is_empty() {
             trials = self.repeat(baseline, faults, 0..1, activity)?;
         }
@@ -160,7 +160,10 @@ impl Search<'_> {
         let mut trials = self.run_each(baseline, &[planned], activity)?;
         let attempt = self.evaluate(baseline, planned.faults, &trials, suspect.diagnosis.violation);
         self.note_attempt(baseline, suspect, &attempt);
-        *lock(&self.monitor.last_rerun) = trials.pop().filter(|_| self.confirms_exactly());
+        let mut kept = lock(&self.monitor.kept_rerun);
+        if kept.is_none() || !attempt.failures.is_empty() {
+            *kept = trials.pop().filter(|_| self.confirms_exactly());
+        }
         Ok(attempt)
     }
 
@@ -238,8 +241,11 @@ impl Search<'_> {
         reproduction: Reproduction,
         has_passed: &dyn Fn(&[Fault]) -> bool,
     ) -> Result<Finding, SearchError> {
+        *lock(&self.monitor.kept_rerun) = reproduction
+            .failure()
+            .filter(|_| self.confirms_exactly())
+            .map(|it| it.example.trial.clone());
         *lock(&self.monitor.first_reproduction) = reproduction;
-        lock(&self.monitor.last_rerun).take();
         let Example { trial, round } = &suspect.example;
         let last = trial.rounds.len().saturating_sub(1);
         let mut candidates = vec![*round..=*round, round.saturating_sub(1)..=last, 0..=last];
