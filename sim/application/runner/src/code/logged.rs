@@ -21,6 +21,9 @@ const MAX_ENTRY_TIME: Duration = Duration::from_millis(500);
 /// The longest time between the printing of a line and its entry in the log.
 const MAX_READ_DELAY: Duration = Duration::from_millis(50);
 const MIN_STACK_LINES: usize = 3;
+/// An error lasts if the second half of a hang has it this often. Periodic tasks, such as an export
+/// of metrics, fail less often.
+const MIN_LASTING_ERRORS: usize = 20;
 const MAX_ERRORS: usize = 2;
 const MAX_LINE_LENGTH: usize = 200;
 
@@ -236,6 +239,24 @@ impl<'a> TrialLog<'a> {
                 && hang.clients.keys().any(|instance| instance.name() == process)
                 && !writes.any(|(by, at)| by.name() == process && later.contains(&at))
         })
+    }
+
+    /// Returns the signatures of the stack traces that the application keeps logging until the end
+    /// of a hang, and has not logged in a run without faults.
+    pub fn lasting_errors(&self, normal: Option<&Finished>) -> BTreeSet<String> {
+        let Some(hang) = &self.trial.history.hang else { return BTreeSet::new() };
+        let second_half = hang.since + hang.at.since(hang.since) / 2..hang.at;
+        let mut counts = BTreeMap::<String, usize>::new();
+        for entry in &self.errors {
+            if second_half.contains(&entry.first().at) && entry.has_stack() {
+                *counts.entry(entry.signature()).or_default() += 1;
+            }
+        }
+        for usual in normal.iter().flat_map(|normal| TrialLog::new(normal).errors) {
+            counts.remove(&usual.signature());
+        }
+        counts.retain(|_, count| *count >= MIN_LASTING_ERRORS);
+        counts.into_keys().collect()
     }
 
     /// Returns the error and the place of the stack trace that an instance printed as it exited.

@@ -1,4 +1,5 @@
 use std::path::Path;
+use std::time::Duration;
 
 use seedlog::time::Instant;
 use seedlog_judge::trial::RequestDump;
@@ -188,35 +189,54 @@ fn an_earlier_failure_of_the_same_call_gives_the_place() {
     assert_eq!(TrialLog::new(&other).place_for(0), None);
 }
 
+/// Returns a trial with a hang of ten minutes, and a stack trace at some of its seconds.
+fn with_hang(goes_on: bool, seconds: impl IntoIterator<Item = u64>) -> Finished {
+    let mut builder = Builder::new();
+    builder.inputs(4).handle(0..1).client().has_started = true;
+    let since = builder.history.active;
+    builder.wait(5_000);
+    if goes_on {
+        builder.handle(1..2);
+    }
+    let end = builder.wait(600_000).history.active;
+    let history = &mut builder.history;
+    history.observed.hang = Some(Hang {
+        since,
+        at: end,
+        inputs: vec![3],
+        partition: history.inputs()[3].partition.clone(),
+        is_blocked: true,
+        clients: history.clients.clone(),
+    });
+    let job = Job { id: 0, case: Case::new(Vec::new(), Position::Middle, false) };
+    let mut trial = builder.finish(job);
+    let process = trial.history.batches[0].by.name().clone();
+    let error =
+        "ERROR cannot poll\n at shop.Mails.poll(Mails.java:7)\n at Thread.run(Thread.java:1)";
+    for second in seconds {
+        let at = since + Duration::from_secs(second);
+        let note = |line: &str| Note { at, process: process.clone(), message: line.into() };
+        trial.log.extend(error.lines().map(note));
+    }
+    trial.observations.sources.insert("shop/Mails.java".into(), "Mails.java".into());
+    trial
+}
+
 #[test]
 fn the_last_stack_trace_before_a_hang_is_its_place_unless_the_work_went_on() {
     for goes_on in [false, true] {
-        let mut builder = Builder::new();
-        builder.inputs(4).handle(0..1).client().has_started = true;
-        let at = builder.history.active;
-        builder.wait(5_000);
-        if goes_on {
-            builder.handle(1..2);
-        }
-        let end = builder.wait(600_000).history.active;
-        let history = &mut builder.history;
-        history.observed.hang = Some(Hang {
-            since: at,
-            at: end,
-            inputs: vec![3],
-            partition: history.inputs()[3].partition.clone(),
-            is_blocked: true,
-            clients: history.clients.clone(),
-        });
-        let job = Job { id: 0, case: Case::new(Vec::new(), Position::Middle, false) };
-        let mut trial = builder.finish(job);
-        let process = trial.history.batches[0].by.name().clone();
-        let error = "ERROR cannot poll\n at shop.Mails.poll(Mails.java:7)";
-        let note = |line: &str| Note { at, process: process.clone(), message: line.into() };
-        trial.log.extend(error.lines().map(note));
-        trial.observations.sources.insert("shop/Mails.java".into(), "Mails.java".into());
-        assert_eq!(TrialLog::new(&trial).place_for(3).is_none(), goes_on);
+        assert_eq!(TrialLog::new(&with_hang(goes_on, [0])).place_for(3).is_none(), goes_on);
     }
+}
+
+#[test]
+fn an_error_lasts_if_it_is_frequent_until_the_end_of_a_hang_and_is_not_usual() {
+    let count = |trial: &Finished, normal| TrialLog::new(trial).lasting_errors(normal).len();
+    let frequent = with_hang(false, (0..600).step_by(5));
+    assert_eq!(count(&frequent, None), 1);
+    assert_eq!(count(&frequent, Some(&frequent)), 0);
+    assert_eq!(count(&with_hang(false, 0..100), None), 0);
+    assert_eq!(count(&with_hang(false, (0..600).step_by(60)), None), 0);
 }
 
 #[test]

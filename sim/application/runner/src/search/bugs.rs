@@ -1,5 +1,7 @@
 //! Tells the distinct bugs of a search apart.
 
+use std::collections::BTreeSet;
+
 use crate::claim::Kind;
 use crate::code::{Part, Place, Sources, TrialLog, involved_lines};
 use crate::diagnosis::{Cause, Culprit, Diagnosis};
@@ -32,6 +34,8 @@ pub struct Identity {
     call: Option<String>,
     /// The last error before a hang.
     error: Option<EventKind>,
+    /// The stack traces that the application keeps logging during a hang.
+    lasting_errors: BTreeSet<String>,
     /// Where a thread is blocked during a hang. Only a reduced failure has a thread dump.
     blocked: Option<Place>,
 }
@@ -79,6 +83,7 @@ impl Identity {
             involved: lines.into_iter().map(|line| line.place).collect(),
             call: input.and_then(|input| failed_call(trial, &log, input, cause, faults)),
             error,
+            lasting_errors: log.lasting_errors(normal),
             blocked: None,
         }
     }
@@ -128,6 +133,7 @@ impl Identity {
             return false;
         } else if (self.is_about_commit && other.is_about_commit)
             || (self.is_reset_to_end && other.is_reset_to_end)
+            || !self.lasting_errors.is_disjoint(&other.lasting_errors)
         {
             return true;
         }
@@ -188,6 +194,7 @@ mod tests {
             involved: Vec::new(),
             call: None,
             error: None,
+            lasting_errors: BTreeSet::new(),
             blocked: None,
         }
     }
@@ -240,6 +247,17 @@ mod tests {
         let is_among = |forms: &[Identity]| other.comparable(forms).any(|it| other.repeats(it));
         assert!(is_among(&[loss(Cause::Unknown)]));
         assert!(!is_among(&[loss(Cause::DroppedInRebalance), loss(Cause::Unknown)]));
+    }
+
+    #[test]
+    fn hangs_that_keep_logging_one_error_are_one_bug_whatever_has_started_them() {
+        let logging = |error, text: &str| Identity {
+            lasting_errors: [text.into()].into(),
+            ..hang(error, None)
+        };
+        let known = logging(ErrorCode::UnknownMemberId, "the pool is closed");
+        assert!(known.is_same_bug(&logging(ErrorCode::RebalanceInProgress, "the pool is closed")));
+        assert!(!known.is_same_bug(&logging(ErrorCode::RebalanceInProgress, "no such table")));
     }
 
     #[test]
