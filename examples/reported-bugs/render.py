@@ -14,7 +14,7 @@ Each search has one job, seed 1 and otherwise default options. The searches shar
 
 | Result | Meaning |
 |---|---|
-| caught | The report lists a bug with the reported symptom, and its replay holds on the fixed release. |
+| caught | The report lists a bug with the reported symptom, and its replay holds on the fixed release. If that replay fails only for another listed bug with another symptom, it is repeated with `--skip` for that cause. |
 | other bugs | The report lists only bugs that have another symptom, or that the fix does not remove. |
 | missed | The test held. |
 | undecided | The test gave no verdict. |

@@ -91,17 +91,27 @@ class Checkout:
     def attempt(self, search: Search, commit: str) -> Attempt:
         """Searches the affected release for a failure that the fixed release does not have."""
         result = self.test(self.bug.affected, search.options)
+        findings = [result, *result["further"]]
+        listed = [found for found in findings if found.get("reproduced") and found.get("replay")]
         entries = []
-        for found in [result, *result["further"]]:
-            if found.get("reproduced") and found.get("replay"):
-                entry = Entry(found["kind"], found["cause"], found["found_after_ms"] / 1000)
-                requests = [fault.get("request", "") for fault in found["faults"]]
-                if self.bug.can_be(entry.kind, entry.cause, requests):
-                    replay = [*search.replay, "--replay", found["replay"]]
-                    entry = replace(entry, fixed=self.test(self.bug.fixed, replay)["verdict"])
-                entries.append(entry)
+        for found in listed:
+            entry = Entry(found["kind"], found["cause"], found["found_after_ms"] / 1000)
+            requests = [fault.get("request", "") for fault in found["faults"]]
+            if self.bug.can_be(entry.kind, entry.cause, requests):
+                others = {other["cause"] for other in listed if other["kind"] != entry.kind}
+                replay = [*search.replay, "--replay", found["replay"]]
+                verdict = self.replay_with_fix(replay, others - {entry.cause, "unknown"})
+                entry = replace(entry, fixed=verdict)
+            entries.append(entry)
         summary = result["summary"].replace(f"{ROOT}/", "")
         return Attempt(commit, result["verdict"], summary, result["seconds"], entries)
+
+    def replay_with_fix(self, replay: Sequence[str], other_causes: set[str]) -> str:
+        """Returns the verdict. The same faults may reach another listed bug, which is skipped."""
+        result = self.test(self.bug.fixed, replay)
+        if result.get("cause") in other_causes:
+            result = self.test(self.bug.fixed, ["--skip", result["cause"], *replay])
+        return str(result["verdict"])
 
     def try_releases(self) -> str:
         """Returns what each release does with a few inputs and no faults."""

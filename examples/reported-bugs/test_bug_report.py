@@ -15,18 +15,21 @@ from runner import SEARCHES, Checkout
 
 BUG = Bug(read_bugs()[0].id, "", 2026, "service", "lost", "", affected="1.0", fixed="1.1")
 
-# The replay `removed.toml` holds on the fixed release, and every other replay fails.
+# On the fixed release, the replay `removed.toml` holds, and `reaches-stuck.toml` fails only for the
+# cause of the kind `stuck`. Every other replay fails.
 SIM = """
 import json, os, sys
 release = os.path.basename(os.readlink("release"))
 if "--replay" in sys.argv:
-    holds = sys.argv[-1] == "removed.toml" and release.endswith(FIXED)
-    print(json.dumps({"verdict": "held" if holds else "violated", "text": ""}))
+    assert release.endswith(FIXED)
+    cause = {"removed.toml": None, "reaches-stuck.toml": "of-stuck"}.get(sys.argv[-1], "of-lost")
+    holds = cause is None or cause in sys.argv
+    print(json.dumps({"verdict": "held" if holds else "violated", "cause": cause, "text": ""}))
     sys.exit()
 assert release.endswith(AFFECTED)
 found = [
-    {"kind": kind, "cause": "hang", "replay": replay, "reproduced": 1, "found_after_ms": 2000}
-    | {"faults": []}
+    {"kind": kind, "cause": "of-" + kind, "replay": replay, "reproduced": 1}
+    | {"found_after_ms": 2000, "faults": []}
     for kind, replay in FINDINGS
 ]
 result = {"verdict": "violated" if found else "held", "summary": "", "seconds": 3, "text": ""}
@@ -41,6 +44,8 @@ print(json.dumps(result | (found[0] if found else {}) | {"further": found[1:]}))
         ([("lost", "removed.toml")], "caught"),
         ([("lost", "remains.toml")], "other bugs"),
         ([("stuck", "removed.toml")], "other bugs"),
+        ([("lost", "reaches-stuck.toml")], "other bugs"),
+        ([("lost", "reaches-stuck.toml"), ("stuck", "remains.toml")], "caught"),
         ([("lost", "remains.toml"), ("stuck", "remains.toml"), ("lost", "removed.toml")], "caught"),
     ],
 )
