@@ -259,7 +259,7 @@ fn an_error_after_the_commit_of_an_input_is_not_its_place() {
         let job = Job { id: 0, case: Case::new(Vec::new(), Position::Middle, false) };
         let mut trial = builder.finish(job);
         let call = &trial.history.calls()[0];
-        let (at, process) = (call.at + std::time::Duration::from_millis(delay), call.by.name());
+        let (at, process) = (call.at + Duration::from_millis(delay), call.by.name());
         let note = |line: &str| Note { at, process: process.clone(), message: line.into() };
         trial.log.extend(error.lines().map(note));
         trial.observations.sources.insert("shop/Mails.java".into(), "Mails.java".into());
