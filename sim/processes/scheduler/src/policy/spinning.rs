@@ -1,8 +1,8 @@
 //! Lets the time pass faster for a thread that spins, so that a long wait takes little real time.
 //!
 //! A thread *spins* if it keeps making system calls and hardly waits, while the application makes
-//! no progress. The kind of call does not matter, so this covers a loop that polls, one that retries
-//! or logs without a pause, and threads that wake each other.
+//! no progress. The kind of call does not matter, so this covers a loop that polls, one that
+//! retries or logs without a pause, and threads that wake each other.
 
 use super::work::{Delay, MAX_BUSY_DELAY, POLLING_DELAY};
 use super::{MILLISECOND, Nanos, Precision};
