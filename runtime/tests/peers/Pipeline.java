@@ -1,6 +1,7 @@
 import java.io.*;
 import java.time.Duration;
 import java.util.*;
+import java.util.concurrent.ExecutionException;
 import java.util.stream.IntStream;
 import org.apache.kafka.clients.admin.*;
 import org.apache.kafka.clients.consumer.*;
@@ -94,6 +95,22 @@ public class Pipeline {
         return ends;
     }
 
+    /**
+     * The admin client asks every broker. It throws IllegalArgumentException if one of them is not
+     * in its metadata yet, as just after a restart.
+     */
+    static Collection<TransactionListing> ongoingTransactions() throws Exception {
+        var options = new ListTransactionsOptions().filterStates(Set.of(TransactionState.ONGOING));
+        for (int attempt = 1; ; attempt++) {
+            try {
+                return Answers.admin.listTransactions(options).all().get();
+            } catch (ExecutionException error) {
+                if (!(error.getCause() instanceof IllegalArgumentException) || attempt == 100) throw error;
+                Thread.sleep(100);
+            }
+        }
+    }
+
     static void check(boolean holds, Object what) {
         if (!holds) throw new AssertionError(what);
     }
@@ -128,7 +145,7 @@ public class Pipeline {
         for (int i = 0; i < 1_200 && !ends(IsolationLevel.READ_COMMITTED).equals(ends(IsolationLevel.READ_UNCOMMITTED)); i++)
             Thread.sleep(50);
         check(ends(IsolationLevel.READ_COMMITTED).equals(ends(IsolationLevel.READ_UNCOMMITTED)), "something is left open");
-        var open = Answers.admin.listTransactions(new ListTransactionsOptions().filterStates(Set.of(TransactionState.ONGOING))).all().get();
+        var open = ongoingTransactions();
         check(open.stream().noneMatch(one -> one.transactionalId().startsWith(Answers.name("worker-"))), open);
         var committed = Answers.admin.listConsumerGroupOffsets(Answers.name("pipeline")).partitionsToOffsetAndMetadata().get();
         check(committed.values().stream().mapToLong(OffsetAndMetadata::offset).sum() == records, committed);
