@@ -240,7 +240,7 @@ impl Policy {
         true
     }
 
-    /// Takes the system calls so far for work, however many they were.
+    /// Restarts the count of system calls by which each thread is found to spin.
     pub fn note_progress(&mut self) {
         for thread in self.threads.values_mut() {
             thread.workload.spinning = Spinning::default();

@@ -89,12 +89,14 @@ fn a_thread_that_polls_lets_the_time_pass() {
 
 const MINUTE: Nanos = 60_000 * MILLISECOND;
 
-/// Returns the time in which a thread does 200,000 units of work. `after` follows each.
+const CALLS: usize = 200_000;
+
+/// Returns the time in which a thread does some work. `after` follows each unit of it.
 fn time_for(activity: Activity, work: &[Work], mut after: impl FnMut(&mut Policy)) -> Nanos {
     let mut policy = Policy::new(0);
     policy.activity = activity;
     policy.add(1, Class::Application, 0);
-    for work in work.iter().cycle().take(200_000) {
+    for work in work {
         if policy.charge(1, *work) {
             finish_delay(&mut policy);
         }
@@ -110,8 +112,9 @@ fn finish_delay(policy: &mut Policy) {
 
 #[test]
 fn a_thread_that_spins_in_a_stall_soon_has_waited_ten_minutes() {
-    let retry = [Work::Call, Work::Send, Work::Call, Work::File];
-    for work in [&[Work::Call][..], &[Work::File], &retry] {
+    let retries = [Work::Call, Work::Send, Work::Call, Work::File].repeat(CALLS / 4);
+    let clock_reads = [Work::ClockReads; 650];
+    for work in [&vec![Work::Call; CALLS][..], &vec![Work::File; CALLS], &retries, &clock_reads] {
         assert!(time_for(Activity::Stalled, work, |_| {}) > 10 * MINUTE);
         assert!(time_for(Activity::Resting, work, |_| {}) < MINUTE);
     }
@@ -123,7 +126,7 @@ fn a_thread_also_spins_if_another_wakes_it_at_once() {
         policy.wait(1, None, Precision::Exact);
         policy.wake(1);
     };
-    assert!(time_for(Activity::Stalled, &[Work::Call], is_woken) > 10 * MINUTE);
+    assert!(time_for(Activity::Stalled, &vec![Work::Call; CALLS], is_woken) > 10 * MINUTE);
 }
 
 #[test]
@@ -132,8 +135,8 @@ fn a_thread_that_sleeps_or_makes_progress_does_not_spin() {
         policy.wait(1, Some(policy.now() + 2 * STEP), Precision::Exact);
         finish_delay(policy);
     };
-    assert_eq!(time_for(Activity::Stalled, &[Work::Call], sleeps), 200_000 * 3 * STEP);
-    let time = time_for(Activity::Working, &[Work::File], Policy::note_progress);
+    assert_eq!(time_for(Activity::Stalled, &vec![Work::Call; CALLS], sleeps), 200_000 * 3 * STEP);
+    let time = time_for(Activity::Working, &vec![Work::File; CALLS], Policy::note_progress);
     assert!(time < 20 * MILLISECOND);
 }
 

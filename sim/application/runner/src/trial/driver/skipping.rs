@@ -79,7 +79,7 @@ fn has_failing_calls(history: &History) -> bool {
 
 #[derive(Default)]
 pub struct Skipping {
-    /// When a record had last moved, at the last look.
+    /// The value of `Progress::active` at the previous call of `serve_skipping`.
     active: Instant,
     pub idle_speed: Option<u32>,
     short_timers: u32,

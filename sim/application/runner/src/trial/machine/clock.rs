@@ -49,7 +49,7 @@ pub struct Clock {
     active: Instant,
     idle_since: WaitStart,
     stalled_since: WaitStart,
-    /// Whether there was progress since the driver last asked.
+    /// Whether there was progress since the driver last cleared this.
     pub has_new_progress: bool,
     /// When the resolution was last at its finest.
     refined: WaitStart,
