@@ -41,7 +41,7 @@ const MIN_STARTS: usize = 10;
 /// Once a bug is confirmed, no pass depends on the essential cases. They then get only this much
 /// time beyond the budget, or beyond that moment if it is later.
 const OVERTIME_WITH_BUG: Duration = Duration::from_mins(3);
-/// From then on, one case may use only this part of the budget.
+/// A case on which no pass depends may use only this part of the budget.
 const MIN_CASES_PER_BUDGET: u32 = 4;
 
 /// The failure that a search confirms next.
@@ -65,6 +65,7 @@ struct Exploration<'a> {
     deadline: Instant,
     /// The real time after which a case is given up.
     max_case_time: Option<Duration>,
+    has_bug: bool,
     failure: Mutex<Option<Failure>>,
     progress: Mutex<Progress>,
     /// With the real clock, nothing repeats, so each trial takes its cases as it goes.
@@ -148,7 +149,11 @@ impl Cases<'_> {
     fn gives_up(&self, current: &Job) -> bool {
         let exploration = self.exploration;
         let is_over = |limit: Duration| self.started.get().elapsed() > limit;
-        if !exploration.max_case_time.is_some_and(is_over) || exploration.is_slow(&current.case) {
+        // An essential case may follow the round that scales in.
+        let is_needed = current.case.is_essential || current.id == Job::UNPLANNED;
+        let may_take_long =
+            (is_needed && !exploration.has_bug) || exploration.is_slow(&current.case);
+        if may_take_long || !exploration.max_case_time.is_some_and(is_over) {
             return false;
         }
         if let Some(entry) = lock(&exploration.coverage).entries.get_mut(current.id) {
@@ -306,7 +311,9 @@ impl Search<'_> {
             extent,
             soft_deadline: self.soft_deadline,
             deadline,
-            max_case_time: None,
+            max_case_time: (extent == Extent::Unlimited)
+                .then(|| test.budget / MIN_CASES_PER_BUDGET),
+            has_bug: false,
             failure: Mutex::new(None),
             progress: Mutex::new(Progress::new(speed.unwrap_or(1), self.jobs.min)),
             sequence,
@@ -395,7 +402,7 @@ impl Search<'_> {
         if failures.has_bug() && test.extent == Extent::Unlimited {
             let end = exploration.soft_deadline.max(Instant::now()) + OVERTIME_WITH_BUG;
             exploration.deadline = exploration.deadline.min(end);
-            exploration.max_case_time = Some(test.budget / MIN_CASES_PER_BUDGET);
+            exploration.has_bug = true;
         }
         Ok(())
     }
