@@ -1,5 +1,6 @@
 """Writes an invoice for each order. The argument chooses what it does wrong, or on purpose."""
 
+import itertools
 import json
 import os
 import random
@@ -73,6 +74,10 @@ def invoices(order):
         call("/charges", order, order["id"] if mode == "charges-once" else None)
     elif mode in ("reports", "lies", "breaker", "stays-broken"):
         invoice["paid"] = charge(order) or mode == "lies"
+    elif mode in ("gives-up", "insists"):
+        attempts = range(5_000) if mode == "gives-up" else itertools.count()
+        if not any(charge(order) for _ in attempts):
+            return []
     elif mode == "guesses":
         try:
             call(f"/rates/{order['id']}")

@@ -192,3 +192,12 @@ fn a_rewind_that_harms_no_input_is_listed() {
     let rounds = ["action = 'small-batches'", "action = 'backlog'\ninputs = 60\nnew-round = true"];
     expect(test(directory, "rewinds", "", &rounds), 0, "rewound: harm#1 went back in orders-");
 }
+
+#[test]
+#[ignore = "slow"]
+fn retries_without_a_pause_reach_their_limit_or_the_report_says_how_many_were_made() {
+    let Some(directory) = &project("retries") else { return };
+    let outage = FAILED_CHARGE.replace("'disconnect'", "'outage'\nstatus = 503\nseconds = 600");
+    expect(test(directory, "gives-up", BANK, &[&outage]), 1, "never reached");
+    expect(test(directory, "insists", BANK, &[&outage]), 0, "failed attempts in a row");
+}

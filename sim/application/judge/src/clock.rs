@@ -55,4 +55,7 @@ pub struct ClockUsage {
     pub disturbances: Vec<String>,
     #[serde(default)]
     pub digest: Option<Digest>,
+    /// Whether a spinning thread has run more slowly than it would in production.
+    #[serde(default)]
+    pub has_slowed_thread: bool,
 }

@@ -109,6 +109,8 @@ pub struct Usage {
     pub unsupported: Option<String>,
     /// For how long a command's connection to each outside server has prevented skipping.
     pub outside_servers: BTreeMap<String, Duration>,
+    /// Whether a spinning thread has run more slowly than it would in production.
+    pub has_slowed_thread: bool,
     /// The CPU time of the scheduler and the live processes.
     pub cpu_time: Duration,
     pub real_time: Duration,

@@ -1,6 +1,6 @@
 //! Says which clock a test had, and what that has left untested.
 
-use super::Row;
+use super::{Row, number};
 use crate::fault::Class;
 use crate::history::describe_duration;
 use crate::results::{Finding, Results, Settings};
@@ -71,6 +71,14 @@ pub fn rows(test: &Settings, results: &Results) -> Vec<Row> {
         let text = format!(
             "a connection to {dependency} that stays silent and never closes; the application \
              waited 10 minutes for a response, so check that its calls have a timeout"
+        );
+        rows.push(("missed", text));
+    }
+    if let Some(attempts) = times.slowed_attempts {
+        let text = format!(
+            "more than about {} failed attempts in a row; the test slowed down a thread that never \
+             pauses, and production is faster, so check that your retries have a backoff",
+            number(attempts)
         );
         rows.push(("missed", text));
     }

@@ -100,6 +100,8 @@ pub struct Policy {
     server_interval: Nanos,
     /// Unless the application works, long delays would cost much and show nothing.
     pub activity: Activity,
+    /// Whether a spinning thread has run more slowly than it would in production.
+    pub has_slowed_thread: bool,
 }
 
 pub const fn round_up(time: Nanos, unit: Nanos) -> Nanos {
@@ -118,6 +120,7 @@ impl Policy {
             servers: BTreeSet::new(),
             server_interval: STEP,
             activity: Activity::Working,
+            has_slowed_thread: false,
         }
     }
 
@@ -232,7 +235,9 @@ impl Policy {
     pub fn charge(&mut self, id: Id, work: Work) -> bool {
         let now = self.now;
         let activity = self.activity;
-        let Some(delay) = self.thread(id).workload.add(now, work, activity) else { return false };
+        let workload = &mut self.thread(id).workload;
+        let Some(delay) = workload.add(now, work, activity) else { return false };
+        self.has_slowed_thread |= workload.spinning.is_slowed_down();
         assert!(delay.time > 0, "a delay ends in a later step");
         let queue =
             if delay.precision == Precision::Exact { Queue::Exact } else { Queue::Timeouts };

@@ -40,6 +40,11 @@ impl Spinning {
         }
     }
 
+    /// Returns whether its delays have become longer than its work would take.
+    pub const fn is_slowed_down(&self) -> bool {
+        self.total_delay > MAX_WORKING_TIME
+    }
+
     pub fn add_calls(&mut self, calls: i64, activity: Activity) -> Option<Delay> {
         self.deficit = MAX_DEFICIT.min(self.deficit + calls * WAIT_PER_CALL);
         self.calls_since_delay += calls;
@@ -49,7 +54,7 @@ impl Spinning {
         let delay = if activity == Activity::Stalled {
             let time = (self.total_delay / GROWTH_DIVISOR).clamp(POLLING_DELAY, MAX_SPIN_DELAY);
             Delay { time: time - time % MILLISECOND, precision: Precision::MayBeLate }
-        } else if self.total_delay > MAX_WORKING_TIME {
+        } else if self.is_slowed_down() {
             Delay { time: POLLING_DELAY, precision: Precision::MayBeLate }
         } else {
             Delay { time: MAX_BUSY_DELAY, precision: Precision::Exact }

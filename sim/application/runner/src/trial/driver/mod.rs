@@ -324,6 +324,7 @@ impl<'a> Driver<'a> {
             real: usage.real_time,
             skipped: own.real.saturating_sub(usage.real_time),
             unsupported: usage.unsupported,
+            has_slowed_thread: usage.has_slowed_thread,
             outside_servers,
             disturbances: usage.disturbances.iter().map(ToString::to_string).collect(),
             ..own

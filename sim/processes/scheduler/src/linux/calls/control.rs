@@ -53,6 +53,7 @@ impl Tracer {
                 self.usage.cpu_time =
                     to_duration(others + sys::read_clock(libc::CLOCK_PROCESS_CPUTIME_ID));
                 self.usage.real_time = to_duration(sys::real_time() - self.real_start);
+                self.usage.has_slowed_thread = self.policy.has_slowed_thread;
                 let response = serde_json::to_vec(&self.usage).map_err(io::Error::other)?;
                 self.respond(id, &response).map(Outcome::Return)
             }
