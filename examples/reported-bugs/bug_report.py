@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
 
 from render import describe, render
-from results import ROOT, Attempt, Bug, ReportError, read_bugs, read_results, store
+from results import ROOT, Attempt, Bug, ReportError, attempt_of, read_bugs, read_results, store
 from runner import SEARCHES, Checkout
 
 REPORT = ROOT / "reports" / "reported-bugs.md"
@@ -89,7 +89,7 @@ def main() -> int:
     chosen = [bug for bug in bugs if not names or names & bug.names]
     if arguments.missing:
         results = read_results(RESULTS)
-        chosen = [bug for bug in chosen if arguments.search not in results.get(bug.id, {})]
+        chosen = [bug for bug in chosen if not attempt_of(results, bug, arguments.search)]
     if arguments.tries:
         for bug in chosen:
             checkout = Checkout(find_sim(), bug)

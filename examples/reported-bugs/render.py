@@ -1,6 +1,6 @@
 """Writes the results as Markdown."""
 
-from results import FIRST_ATTEMPT, Attempt, Bug, Results
+from results import FIRST_ATTEMPT, Attempt, Bug, Results, attempt_of
 from runner import SEARCHES
 
 INTRODUCTION = """\
@@ -27,7 +27,7 @@ This list was closed before any search ran, and each test was written without re
 BENCHMARK = """\
 ## The benchmark
 
-These reports were used to improve the search, so they do not estimate how many other bugs it finds.\
+These reports were used to improve the search, so they do not estimate how many other bugs it finds. A bug that the default budget caught within ten minutes was not searched again, and has that result in both columns. `d4085b1c` ran with `--isolate` and `--keep-going`.\
 """
 TITLES = {FIRST_ATTEMPT: "First attempt"} | {name: it.title for name, it in SEARCHES.items()}
 
@@ -48,7 +48,7 @@ def totals(bugs: list[Bug], results: Results) -> str:
     rows = ["| Search | Caught | Caught in services | Not run | Commits |", "|---|---|---|---|---|"]
     services = [bug for bug in bugs if bug.software == "service"]
     for name, title in TITLES.items():
-        attempts = {bug.id: a for bug in bugs if (a := results.get(bug.id, {}).get(name))}
+        attempts = {bug.id: a for bug in bugs if (a := attempt_of(results, bug, name))}
         caught = {bug_id for bug_id, attempt in attempts.items() if attempt.catch}
         commits = sorted({f"`{attempt.commit}`" for attempt in attempts.values()})
         cells = [
@@ -64,12 +64,12 @@ def totals(bugs: list[Bug], results: Results) -> str:
 
 
 def table(bugs: list[Bug], results: Results) -> str:
-    names = [name for name in TITLES if any(name in results.get(bug.id, {}) for bug in bugs)]
+    names = [name for name in TITLES if any(attempt_of(results, bug, name) for bug in bugs)]
     titles = ["Report", "Year", "In", "Symptom", *(TITLES[name] for name in names)]
     rows = [row(titles), "|---" * len(titles) + "|"]
     for bug in bugs:
         cells = [f"[{bug.id}](#{bug.id})", str(bug.year), bug.software, bug.kind]
-        rows.append(row(cells + [describe(results.get(bug.id, {}).get(name)) for name in names]))
+        rows.append(row(cells + [describe(attempt_of(results, bug, name)) for name in names]))
     return "\n".join(rows)
 
 

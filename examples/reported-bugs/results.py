@@ -10,6 +10,7 @@ DIRECTORY = Path(__file__).resolve().parent
 ROOT = DIRECTORY.parent.parent
 BUGS = DIRECTORY / "bugs"
 FIRST_ATTEMPT = "first"
+LONG_SEARCH_SECONDS = 600
 
 
 class ReportError(Exception):
@@ -103,6 +104,14 @@ def read_results(path: Path) -> Results:
         }
         for bug_id, attempts in json.loads(path.read_text()).items()
     }
+
+
+def attempt_of(results: Results, bug: Bug, search: str) -> Attempt | None:
+    """A bug that the default budget catches within ten minutes needs no search of ten minutes."""
+    attempts = results.get(bug.id, {})
+    default = attempts.get("default")
+    is_caught_early = default and default.catch and default.catch.seconds <= LONG_SEARCH_SECONDS
+    return attempts.get(search, default if search == "long" and is_caught_early else None)
 
 
 def store(path: Path, bug: Bug, search: str, attempt: Attempt) -> None:

@@ -89,6 +89,14 @@ def test_a_search_replaces_only_its_own_result(tmp_path: Path) -> None:
     assert "| Ten minutes | **1 of 1** |" in text
 
 
+@pytest.mark.parametrize(("seconds", "is_reused"), [(600, True), (601, False)])
+def test_an_early_catch_counts_for_ten_minutes_too(seconds: int, is_reused: bool) -> None:
+    caught = Attempt("0000000", "violated", "", 900, [Entry("lost", "hang", seconds, "held")])
+    text = render([BUG], {BUG.id: {"default": caught}})
+    assert ("| Ten minutes | **1 of 1** |" in text) == is_reused
+    assert "| Ten minutes with" not in text
+
+
 def test_a_later_search_does_not_replace_the_first_attempt_at_a_new_bug(tmp_path: Path) -> None:
     path = tmp_path / "results.json"
     path.write_text("{}")
