@@ -27,7 +27,7 @@ This list was closed before any search ran, and each test was written without re
 BENCHMARK = """\
 ## The benchmark
 
-These reports were used to improve the search, so they do not estimate how many other bugs it finds. A bug that the default budget caught within ten minutes was not searched again, and has that result in both columns. `d4085b1c` ran with `--isolate` and `--keep-going`.\
+These reports were used to improve the search, so they do not estimate how many other bugs it finds. If the search with the default budget caught a bug, or itself took ten minutes, its result is in both columns. The confirmation of a finding does not count against a budget, so a time can exceed it. `d4085b1c` ran with `--isolate` and `--keep-going`.\
 """
 TITLES = {FIRST_ATTEMPT: "First attempt"} | {name: it.title for name, it in SEARCHES.items()}
 

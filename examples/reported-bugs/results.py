@@ -107,11 +107,11 @@ def read_results(path: Path) -> Results:
 
 
 def attempt_of(results: Results, bug: Bug, search: str) -> Attempt | None:
-    """A bug that the default budget catches within ten minutes needs no search of ten minutes."""
+    """A default search stands for the long one if it has caught the bug, or has taken as long."""
     attempts = results.get(bug.id, {})
     default = attempts.get("default")
-    is_caught_early = default and default.catch and default.catch.seconds <= LONG_SEARCH_SECONDS
-    return attempts.get(search, default if search == "long" and is_caught_early else None)
+    is_enough = default and (default.catch or default.seconds >= LONG_SEARCH_SECONDS)
+    return attempts.get(search, default if search == "long" and is_enough else None)
 
 
 def store(path: Path, bug: Bug, search: str, attempt: Attempt) -> None:

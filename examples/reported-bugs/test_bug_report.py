@@ -89,11 +89,15 @@ def test_a_search_replaces_only_its_own_result(tmp_path: Path) -> None:
     assert "| Ten minutes | **1 of 1** |" in text
 
 
-@pytest.mark.parametrize(("seconds", "is_reused"), [(600, True), (601, False)])
-def test_an_early_catch_counts_for_ten_minutes_too(seconds: int, is_reused: bool) -> None:
-    caught = Attempt("0000000", "violated", "", 900, [Entry("lost", "hang", seconds, "held")])
-    text = render([BUG], {BUG.id: {"default": caught}})
-    assert ("| Ten minutes | **1 of 1** |" in text) == is_reused
+@pytest.mark.parametrize(
+    ("seconds", "fixed", "is_reused"), [(599, "held", True), (599, None, False), (600, None, True)]
+)
+def test_a_default_search_that_catches_or_takes_ten_minutes_counts_as_a_long_one(
+    seconds: int, fixed: str | None, is_reused: bool
+) -> None:
+    attempt = Attempt("0000000", "violated", "", seconds, [Entry("lost", "hang", 1, fixed)])
+    text = render([BUG], {BUG.id: {"default": attempt}})
+    assert ("| Ten minutes |" in text) == is_reused
     assert "| Ten minutes with" not in text
 
 
