@@ -46,14 +46,14 @@ def row(cells: list[str]) -> str:
 
 def totals(bugs: list[Bug], results: Results) -> str:
     rows = ["| Search | Caught | Caught in services | Not run | Commits |", "|---|---|---|---|---|"]
-    services = [bug for bug in bugs if bug.software == "service"]
     for name, title in TITLES.items():
         attempts = {bug.id: a for bug in bugs if (a := attempt_of(results, bug, name))}
         caught = {bug_id for bug_id, attempt in attempts.items() if attempt.catch}
+        services = [bug for bug in bugs if bug.software == "service" and bug.id in attempts]
         commits = sorted({f"`{attempt.commit}`" for attempt in attempts.values()})
         cells = [
             title,
-            f"**{len(caught)} of {len(bugs)}**",
+            f"**{len(caught)} of {len(attempts)}**",
             f"{sum(bug.id in caught for bug in services)} of {len(services)}",
             str(len(bugs) - len(attempts)),
             ", ".join(commits),

@@ -87,6 +87,8 @@ def test_a_search_replaces_only_its_own_result(tmp_path: Path) -> None:
     text = render([BUG], read_results(path))
     assert "| Default budget | **0 of 1** |" in text
     assert "| Ten minutes | **1 of 1** |" in text
+    not_run = replace(BUG, id="other")
+    assert "| **1 of 1** | 1 of 1 | 1 |" in render([BUG, not_run], read_results(path))
 
 
 @pytest.mark.parametrize(
