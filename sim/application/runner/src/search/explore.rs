@@ -95,6 +95,12 @@ impl Exploration<'_> {
         case.is_long() && !self.context.clock.is_simulated()
     }
 
+    /// Returns whether a job may be aborted to keep the budget.
+    fn is_optional(&self, job: &Job) -> bool {
+        // An essential case may follow the round that scales in.
+        !job.case.is_essential && job.id != Job::UNPLANNED && !self.is_slow(&job.case)
+    }
+
     fn startable(&self) -> Startable {
         if self.should_stop() {
             Startable::None
@@ -149,11 +155,9 @@ impl Cases<'_> {
     fn gives_up(&self, current: &Job) -> bool {
         let exploration = self.exploration;
         let is_over = |limit: Duration| self.started.get().elapsed() > limit;
-        // An essential case may follow the round that scales in.
-        let is_needed = current.case.is_essential || current.id == Job::UNPLANNED;
-        let may_take_long =
-            (is_needed && !exploration.has_bug) || exploration.is_slow(&current.case);
-        if may_take_long || !exploration.max_case_time.is_some_and(is_over) {
+        let is_limited = exploration.is_optional(current)
+            || (exploration.has_bug && !exploration.is_slow(&current.case));
+        if !is_limited || !exploration.max_case_time.is_some_and(is_over) {
             return false;
         }
         if let Some(entry) = lock(&exploration.coverage).entries.get_mut(current.id) {
@@ -180,12 +184,8 @@ impl Schedule for Cases<'_> {
 
     fn is_aborted(&self, current: &Job) -> bool {
         let exploration = self.exploration;
-        // An essential case may follow the round that scales in.
-        let is_optional = !current.case.is_essential
-            && current.id != Job::UNPLANNED
-            && !exploration.is_slow(&current.case);
         exploration.should_stop()
-            || (is_optional && Instant::now() >= exploration.soft_deadline)
+            || (exploration.is_optional(current) && Instant::now() >= exploration.soft_deadline)
             || self.is_cancelled(current)
             || self.gives_up(current)
     }
