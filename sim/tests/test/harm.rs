@@ -199,5 +199,5 @@ fn retries_without_a_pause_reach_their_limit_or_the_report_says_how_many_were_ma
     let Some(directory) = &project("retries") else { return };
     let outage = FAILED_CHARGE.replace("'disconnect'", "'outage'\nstatus = 503\nseconds = 60");
     expect(test(directory, "gives-up", BANK, &[&outage]), 1, "never reached");
-    expect(test(directory, "insists", BANK, &[&outage]), 0, "failed attempts in a row");
+    expect(test(directory, "insists", BANK, &[&outage]), 0, "failed attempts during one fault");
 }

@@ -76,8 +76,9 @@ pub fn rows(test: &Settings, results: &Results) -> Vec<Row> {
     }
     if let Some(attempts) = times.slowed_attempts {
         let text = format!(
-            "more than about {} failed attempts in a row; the test slowed down a thread that never \
-             pauses, and production is faster, so check that your retries have a backoff",
+            "more than about {} failed attempts during one fault, summed over all threads and \
+             inputs of an instance; the test slowed down a thread that never pauses, and \
+             production is faster, so check that your retries have a backoff",
             number(attempts)
         );
         rows.push(("missed", text));
