@@ -11,6 +11,7 @@ Each bug has [a test](../examples/reported-bugs/README.md) of the real software,
 The reports were [selected by symptom](../examples/reported-bugs/SELECTION.md).
 
 Each search has one job, seed 1 and otherwise default options. The searches shared two cores with other work, so an idle machine covers more in the same budget. The times are real time until the search first saw the bug.
+The searches did not all use the same build. The results name the commit of the checkout in which each began.
 
 | Result | Meaning |
 |---|---|
@@ -27,7 +28,7 @@ This list was closed before any search ran, and each test was written without re
 BENCHMARK = """\
 ## The benchmark
 
-These reports were used to improve the search, so they do not estimate how many other bugs it finds. If the search with the default budget caught a bug, or itself took ten minutes, its result is in both columns. The confirmation of a finding does not count against a budget, so a time can exceed it. `d4085b1c` ran with `--isolate` and `--keep-going`.\
+These reports were used to improve the search, so they do not estimate how many other bugs it finds. If the search with the default budget caught a bug, or itself took ten minutes, its result is in both columns. The confirmation of a finding does not count against a budget, so a time can exceed it. `d4085b1c` ran with `--isolate` and `--keep-going`, and may be interrupted after 14 minutes, which is later than any catch in the other columns.\
 """
 TITLES = {FIRST_ATTEMPT: "First attempt"} | {name: it.title for name, it in SEARCHES.items()}
 
@@ -45,18 +46,16 @@ def row(cells: list[str]) -> str:
 
 
 def totals(bugs: list[Bug], results: Results) -> str:
-    rows = ["| Search | Caught | Caught in services | Not run | Commits |", "|---|---|---|---|---|"]
+    rows = ["| Search | Caught | Caught in services | Not run |", "|---|---|---|---|"]
     for name, title in TITLES.items():
         attempts = {bug.id: a for bug in bugs if (a := attempt_of(results, bug, name))}
         caught = {bug_id for bug_id, attempt in attempts.items() if attempt.catch}
         services = [bug for bug in bugs if bug.software == "service" and bug.id in attempts]
-        commits = sorted({f"`{attempt.commit}`" for attempt in attempts.values()})
         cells = [
             title,
             f"**{len(caught)} of {len(attempts)}**",
             f"{sum(bug.id in caught for bug in services)} of {len(services)}",
             str(len(bugs) - len(attempts)),
-            ", ".join(commits),
         ]
         if attempts:
             rows.append(row(cells))

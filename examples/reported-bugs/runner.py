@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import signal
 import subprocess
 import tempfile
 import time
@@ -15,6 +16,7 @@ from results import BUGS, DIRECTORY, ROOT, Attempt, Bug, Entry, ReportError
 
 WORK = ROOT / "target" / "bug-report"
 VERDICT_EXIT_CODES = (0, 1, 3)
+INTERRUPTED_EXIT_CODE = 130
 
 
 @dataclass(frozen=True)
@@ -25,6 +27,8 @@ class Search:
     replay: tuple[str, ...] = ()
     # The commit of the program, if it is not that of the checkout.
     commit: str | None = None
+    # The seconds after which the search is interrupted, and reports what it has found.
+    time_limit: float | None = None
 
 
 # One job uses one core, so this is ten minutes of CPU time on an idle machine.
@@ -37,6 +41,8 @@ SEARCHES = {
         (*TEN_MINUTES, "--isolate", "--keep-going"),
         replay=("--isolate",),
         commit="d4085b1c",
+        # It reduces each failure at once and outside its budget, which can take an hour.
+        time_limit=14 * 60,
     ),
 }
 
@@ -61,36 +67,43 @@ class Checkout:
     def __init__(self, sim: Path, bug: Bug) -> None:
         self.sim = sim
         self.bug = bug
-        self.releases = {version: install(bug, version) for version in (bug.affected, bug.fixed)}
         prefix = f"{bug.id}-{time.strftime('%m%d-%H%M')}-"
         # It is outside this repository, which `sim test` would take for that of the service.
         self.logs = Path(tempfile.mkdtemp(prefix=prefix))
         self.directory = self.logs / "service"
         shutil.copytree(BUGS / bug.id, self.directory, ignore=shutil.ignore_patterns("bug.toml"))
 
-    def run(self, version: str, options: Sequence[str]) -> Path:
+    def run(self, version: str, options: Sequence[str], time_limit: float | None = None) -> Path:
         """Returns the file with what `sim test` has printed on its standard output."""
         link = self.directory / "release"
         link.unlink(missing_ok=True)
-        link.symlink_to(self.releases[version])
+        link.symlink_to(install(self.bug, version))
         output = Path(tempfile.mkdtemp(prefix=f"{version}-", dir=self.logs)) / "stdout"
         errors = output.with_name("stderr")
         with output.open("w") as stdout, errors.open("w") as stderr:
             command = [str(self.sim), "test", *options]
-            code = subprocess.call(command, cwd=self.directory, stdout=stdout, stderr=stderr)
-        if code not in VERDICT_EXIT_CODES:
+            process = subprocess.Popen(command, cwd=self.directory, stdout=stdout, stderr=stderr)
+            try:
+                code = process.wait(time_limit)
+            except subprocess.TimeoutExpired:
+                process.send_signal(signal.SIGINT)
+                code = process.wait()
+        has_partial_report = code == INTERRUPTED_EXIT_CODE and output.stat().st_size > 0
+        if code not in VERDICT_EXIT_CODES and not has_partial_report:
             raise ReportError(f"sim test exited with {code}: see {errors}")
         return output
 
-    def test(self, version: str, options: Sequence[str]) -> dict[str, Any]:
-        output = self.run(version, ["--json", "--verbose", *options])
+    def test(
+        self, version: str, options: Sequence[str], time_limit: float | None = None
+    ) -> dict[str, Any]:
+        output = self.run(version, ["--json", "--verbose", *options], time_limit)
         result: dict[str, Any] = json.loads(output.read_text())
         output.with_name("report.txt").write_text(result["text"])
         return result
 
     def attempt(self, search: Search, commit: str) -> Attempt:
         """Searches the affected release for a failure that the fixed release does not have."""
-        result = self.test(self.bug.affected, search.options)
+        result = self.test(self.bug.affected, search.options, search.time_limit)
         findings = [result, *result["further"]]
         listed = [found for found in findings if found.get("reproduced") and found.get("replay")]
         entries = []
@@ -116,5 +129,6 @@ class Checkout:
     def try_releases(self) -> str:
         """Returns what each release does with a few inputs and no faults."""
         return "\n".join(
-            f"{version}:\n{self.run(version, ['--try']).read_text()}" for version in self.releases
+            f"{version}:\n{self.run(version, ['--try']).read_text()}"
+            for version in (self.bug.affected, self.bug.fixed)
         )

@@ -66,7 +66,7 @@ def test_a_bug_is_caught_if_an_entry_has_its_symptom_and_the_fix_removes_that_en
 def test_a_missing_build_names_its_place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(runner, "WORK", tmp_path)
     with pytest.raises(ReportError, match=f"releases/{BUG.id}-{BUG.affected}"):
-        Checkout(Path("sim"), BUG)
+        runner.install(BUG, BUG.affected)
 
 
 def test_a_cause_or_a_request_tells_the_bug_from_another_of_its_release() -> None:
