@@ -28,7 +28,7 @@ This list was closed before any search ran, and each test was written without re
 BENCHMARK = """\
 ## The benchmark
 
-These reports were used to improve the search, so they do not estimate how many other bugs it finds. If the search with the default budget caught a bug, or itself took ten minutes, its result is in both columns. The confirmation of a finding does not count against a budget, so a time can exceed it. `d4085b1c` ran with `--isolate` and `--keep-going`, and may be interrupted after 14 minutes, which is later than any catch in the other columns.\
+These reports were used to improve the search, so they do not estimate how many other bugs it finds. If the search with the default budget caught a bug, or itself took ten minutes, its result is in both columns. The confirmation of a finding does not count against a budget, so a time can exceed it. `d4085b1c` is the commit of the previous release. It ran with `--isolate` and `--keep-going`, and may be interrupted after 14 minutes, which is later than any catch in the other columns.\
 """
 TITLES = {FIRST_ATTEMPT: "First attempt"} | {name: it.title for name, it in SEARCHES.items()}
 
