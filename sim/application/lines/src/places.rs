@@ -188,20 +188,22 @@ impl Program {
         self.new_error_branches(trial, known).iter().map(|(run, _)| run.at).collect()
     }
 
-    /// Returns the last error branch that has first run in some time of a failing trial, and not in
-    /// the runs without faults. One that raises its error again has not dropped anything.
+    /// Returns the error branches that have first run in some time of a failing trial, and not in
+    /// the runs without faults, the last one first. One that raises its error again has not dropped
+    /// anything.
     #[must_use]
-    pub fn last_new_handler(
+    pub fn new_handlers(
         &self,
         failing: &Lines,
         normal: &Lines,
         time: &RangeInclusive<Instant>,
-    ) -> Option<Place> {
+    ) -> Vec<Place> {
         let mut handlers = self.new_error_branches(failing, normal);
         handlers.retain(|(run, Located { block, .. })| {
             time.contains(&run.at) && block.handling == Some(Handling::Continues)
         });
-        let (_, Located { file, block }) = handlers.into_iter().max_by_key(|(run, _)| *run)?;
-        Some(Place { file: file.into(), line: block.line })
+        handlers.sort_by_key(|(run, _)| *run);
+        let place = |(_, Located { file, block })| Place { file: file.into(), line: block.line };
+        handlers.into_iter().rev().map(place).collect()
     }
 }

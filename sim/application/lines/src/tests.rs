@@ -57,8 +57,9 @@ impl Case {
         types.iter().map(|it| format!("{}@{}", it.field.value, it.place.line)).collect()
     }
 
-    fn handler(&self) -> Option<u32> {
-        line(self.program.last_new_handler(&self.failing, &self.normal, &(at(15)..=at(30))))
+    fn handlers(&self) -> Vec<u32> {
+        let places = self.program.new_handlers(&self.failing, &self.normal, &(at(15)..=at(30)));
+        places.into_iter().map(|place| place.line).collect()
     }
 }
 
@@ -115,12 +116,26 @@ fn only_the_code_for_inputs_is_counted() {
 }
 
 #[test]
+fn every_handler_that_may_have_dropped_an_input_is_named() {
+    let source = "for order in consumer: #s
+    try: #i
+        store(order) #i
+    except OSError: #f
+        log(order) #f
+    try: #i
+        award(order) #i
+    except OSError: #f
+        log(order) #f";
+    assert_eq!(Case::new("app.py", source).handlers(), [8, 4]);
+}
+
+#[test]
 fn python_has_its_event_types_and_places() {
     let case = Case::new("app.py", PYTHON);
     assert_eq!(case.event_types("type", "charge"), ["refund@23", "return@23"]);
     assert_eq!(case.event_types("kind", "charge"), ["refund@23", "return@23"]);
     assert!(case.event_types("currency", "EUR").is_empty());
-    assert_eq!(case.handler(), Some(9));
+    assert_eq!(case.handlers(), [9]);
     assert_eq!(line(case.program.commit(&case.normal)), Some(26));
     assert_eq!(line(case.program.send_to("postings", &["postings"], &case.normal)), Some(8));
     assert_eq!(case.program.send_to("audit", &["postings", "audit"], &case.normal), None);
@@ -253,7 +268,7 @@ export class Consumer {
   }
 }"#,
     );
-    assert_eq!(case.handler(), Some(8));
+    assert_eq!(case.handlers(), [8]);
     assert_eq!(
         case.event_types("eventType", "USER_CREATED"),
         ["USER_UPDATED@19", "USER_DELETED@20"]
@@ -294,7 +309,7 @@ func main() {
 }"#,
     );
     assert_eq!(describe(&case.reach().error_branches), ["main@17", "store@3"]);
-    assert_eq!(case.handler(), Some(17));
+    assert_eq!(case.handlers(), [17]);
     assert_eq!(case.event_types("type", "other"), ["refund@20"]);
     assert_eq!(line(case.program.send_to("out", &["out"], &case.normal)), Some(16));
     assert_eq!(line(case.program.commit(&case.normal)), Some(23));
@@ -327,7 +342,7 @@ fn java_has_methods_lambdas_and_enumerations() {
     );
     assert_eq!(describe(&case.reach().functions), ["listen@4"]);
     assert_eq!(case.event_types("kind", "NEW"), ["CANCELED@15"]);
-    assert_eq!(case.handler(), Some(10));
+    assert_eq!(case.handlers(), [10]);
     let send = |topic| line(case.program.send_to(topic, &["audit", "invoices"], &case.normal));
     assert_eq!([send("audit"), send("invoices")], [Some(8), Some(9)]);
 }

@@ -14,6 +14,7 @@ use super::{Origin, Place, Sender, Sources};
 use crate::diagnosis::{Cause, Diagnosis, RequestType};
 use crate::history::Destination;
 
+const MAX_EARLIER_HANDLERS: usize = 2;
 const SETTINGS: [(Cause, Key); 3] = [
     (Cause::Acks, Key::Acks),
     (Cause::RetryWithoutIdempotence, Key::Idempotence),
@@ -24,6 +25,9 @@ const SETTINGS: [(Cause, Key); 3] = [
 pub enum Part {
     /// The last error branch that ran only in the failing trial.
     Handler,
+    /// Another such branch. One commit can cover several inputs, and a line is recorded only when
+    /// it first runs, so the test cannot tell which branch has dropped which input.
+    EarlierHandler,
     Send(TopicName),
     Commit,
     /// An SQL statement for a database that only `--check` reads.
@@ -68,7 +72,11 @@ pub fn involved_lines(
     let mut add =
         |place: Option<Place>, part| lines.extend(place.map(|place| InvolvedLine { place, part }));
     if let Some((usual, time)) = usual.zip(diagnosis.time_of_dropping(history)) {
-        add(program.last_new_handler(failing, usual, &time), Part::Handler);
+        let mut handlers = program.new_handlers(failing, usual, &time).into_iter();
+        add(handlers.next(), Part::Handler);
+        for place in handlers.take(MAX_EARLIER_HANDLERS) {
+            add(Some(place), Part::EarlierHandler);
+        }
     }
     let mut requests = diagnosis.decisive_requests(history);
     requests.retain(|request| {

@@ -54,6 +54,9 @@ impl Lead {
     fn of_line(InvolvedLine { place, part }: &InvolvedLine, finding: &Finding) -> Lead {
         let what = match part {
             Part::Handler => " handles the error, and ran only with the fault".into(),
+            Part::EarlierHandler => {
+                " handled an earlier error, and may instead be what dropped this input".into()
+            }
             Part::Send(topic) => format!(" sends to {topic}"),
             Part::Commit => " lets the offset be committed".into(),
             Part::Write => " writes to the database".into(),

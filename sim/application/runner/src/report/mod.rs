@@ -63,7 +63,7 @@ pub use shards::{ShardError, merge_shards};
 const LAST_LINES: usize = 10;
 const MIN_LABEL_WIDTH: usize = 8;
 const COUNTS: &str =
-    "the first line counts one trial; the table has the most of any fault in any trial";
+    "the count of a bug is from one trial; the table has the most of any fault in any trial";
 
 const MORE: &str = "the search stopped at its first bug; without --fail-fast it lists the distinct \
     ones, and --verbose shows what was tested";

@@ -68,6 +68,8 @@ impl Identity {
         });
         let mut lines = involved_lines(sources, diagnosis, trial, normal, &[]).unwrap_or_default();
         let handler = lines.extract_if(.., |line| line.part == Part::Handler).next();
+        // Distinct bugs often share the handler that retries a call.
+        lines.retain(|line| line.part != Part::EarlierHandler);
         Identity {
             violation,
             cause,

@@ -22,8 +22,8 @@ pub struct Accepted {
     /// The identifier of its cause, or several. `sim describe --kind cause` lists them.
     #[serde(deserialize_with = "one_or_many", serialize_with = "one_without_list")]
     cause: Vec<String>,
-    /// `FILE:LINE`, or `FILE` for any line. An entry without it matches only failures without a
-    /// place.
+    /// `FILE:LINE`, or `FILE` for any line. It is compared with the place of the logged error. An
+    /// entry without it matches only failures without such a place.
     place: Option<String>,
     /// The topics, tables or routes that may be affected, as the report names them [default: all].
     #[serde(default, deserialize_with = "one_or_many", skip_serializing_if = "Vec::is_empty")]
