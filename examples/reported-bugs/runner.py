@@ -41,7 +41,7 @@ SEARCHES = {
         (*TEN_MINUTES, "--isolate", "--keep-going"),
         replay=("--isolate",),
         commit="d4085b1c",
-        # It reduces each failure at once and outside its budget, which can take an hour.
+        # It reduces each failure outside its budget, so a search can take over 28 minutes.
         time_limit=14 * 60,
     ),
 }
