@@ -12,6 +12,7 @@ mod budget;
 mod bugs;
 mod competition;
 mod confirm;
+mod cpu;
 mod discover;
 mod error;
 mod event_types;
@@ -526,7 +527,7 @@ fn run_phases(
         deadline: Instant::now() + limit.saturating_sub(spent),
         rerun_deadline: None,
         is_replay: replayed.is_some(),
-        jobs: if runs_alone { Jobs::ONE } else { Jobs::new(test.spec.jobs) },
+        jobs: if runs_alone { Jobs::ONE } else { Jobs::new(test.spec.jobs, context.clock) },
     };
     let mut attempt =
         search.run_without_competition().inspect_err(|_| search.note_unexplained_failures())?;

@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 use seedlog_scheduler::ForkBlocker;
 
 use super::Console;
+use super::cpu::{CpuTimes, usable_cores};
 use super::error::SearchError;
+use crate::clock::ClockKind;
 use crate::trial::Finished;
 
 /// The time between two starts of trials above the minimum.
@@ -17,14 +19,6 @@ const PACE: Duration = Duration::from_millis(100);
 const TICK: Duration = Duration::from_millis(250);
 const MAX_PER_CORE: usize = 8;
 const MAX_JOBS: usize = 32;
-
-/// Returns the idle time and the total time of the CPUs, on Linux.
-fn cpu_times() -> Option<(u64, u64)> {
-    let text = std::fs::read_to_string("/proc/stat").ok()?;
-    let times: Vec<u64> =
-        text.lines().next()?.split_whitespace().filter_map(|it| it.parse().ok()).take(8).collect();
-    Some((*times.get(3)?, times.iter().sum()))
-}
 
 /// The number of trials at a time. There are more than `min` only while the CPU has idle time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,8 +33,14 @@ impl Jobs {
     pub const ONE: Jobs = Jobs { min: 1, max: 1, capacity: 1 };
 
     /// `given` is the option `jobs`.
-    pub fn new(given: Option<usize>) -> Jobs {
-        let cores = thread::available_parallelism().map_or(2, usize::from).clamp(2, MAX_JOBS);
+    pub fn new(given: Option<usize>, clock: ClockKind) -> Jobs {
+        Jobs::for_cores(given, clock, usable_cores())
+    }
+
+    fn for_cores(given: Option<usize>, clock: ClockKind, cores: usize) -> Jobs {
+        // A trial on the simulated clock keeps its core busy, while others mostly wait.
+        let given = given.or((cores == 1 && clock.is_simulated()).then_some(1));
+        let cores = cores.clamp(2, MAX_JOBS);
         let max = (cores * MAX_PER_CORE).min(MAX_JOBS);
         let capacity = if given == Some(1) { 1 } else { usize::MAX };
         Jobs { min: given.unwrap_or(cores), max: given.unwrap_or(max), capacity }
@@ -198,16 +198,17 @@ fn run_threads<W: Work>(
     let mut result = Ok(());
     let mut sampled = Instant::now();
     let mut ticked = Instant::now();
-    let mut sample = cpu_times();
+    let cores = usable_cores();
+    let mut sample = CpuTimes::now();
     thread::scope(|scope| {
         let mut threads = Vec::new();
         loop {
             let mut target = jobs.min;
             if sampled.elapsed() >= PACE {
-                let before = std::mem::replace(&mut sample, cpu_times());
+                let before = std::mem::replace(&mut sample, CpuTimes::now());
                 sampled = Instant::now();
-                if let (Some((idle, total)), Some((idle_now, total_now))) = (before, sample)
-                    && 4 * idle_now.saturating_sub(idle) > total_now.saturating_sub(total)
+                if let (Some(before), Some(now)) = (before, sample)
+                    && now.has_spare_time_since(before, cores)
                     && !work.is_ramping_up()
                 {
                     target = (running.jobs + 1).clamp(jobs.min, jobs.max);
@@ -263,4 +264,16 @@ fn run_threads<W: Work>(
         }
     });
     result
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_core_runs_one_trial_on_the_simulated_clock() {
+        assert_eq!(Jobs::for_cores(None, ClockKind::Simulated, 1), Jobs::ONE);
+        assert_eq!(Jobs::for_cores(Some(3), ClockKind::Simulated, 1).min, 3);
+        assert_eq!(Jobs::for_cores(None, ClockKind::Real, 1).min, 2);
+    }
 }
