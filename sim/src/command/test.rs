@@ -44,6 +44,12 @@ pub struct TestArgs {
     /// injects no faults, and gives no verdict.
     #[arg(long = "try", conflicts_with_all = ["kafka", "junit", "html", "lcov", "record", "shard"])]
     pub is_try: bool,
+    /// Check a pull request: run the committed replay files, and then search for two minutes or
+    /// --budget. The faults at the code that differs from BASE come first, and the others vary with
+    /// the commit. The test passes on what it has tested [default: HEAD^].
+    #[arg(long, value_name = "BASE", num_args = 0..=1, require_equals = true)]
+    #[arg(conflicts_with_all = ["replay", "is_try", "shard", "resume"])]
+    pub quick: Option<Option<String>>,
     /// Run against a real cluster, through a proxy that injects the faults. The test creates and
     /// deletes its topics and groups there, and stops if one of them exists.
     #[arg(long, value_name = "HOST:PORT")]
@@ -269,12 +275,64 @@ fn reject_recording(path: &Path) -> Result<(), RecordingError> {
     Ok(())
 }
 
-fn run(test: &mut Test, args: &TestArgs) -> Result<Outcome, CommandError> {
+/// Prints the commands that a file runs, and the remote servers that it allows.
+fn announce(file: &Path, test: &Test, args: &TestArgs) -> Result<(), CommandError> {
+    match test.test_file().filter(|named| *named != file) {
+        Some(named) => {
+            seedlog_init::check_edited(named)?;
+            warn(&format!("{} with {} runs these commands:", file.display(), named.display()));
+        }
+        None => warn(&format!("{} runs these commands:", file.display())),
+    }
+    test.commands().iter().for_each(|command| warn(&format!("  {command}")));
+    let servers = test.servers();
+    if test.spec.allow_remote && !args.spec.allow_remote && !servers.is_empty() {
+        warn(&format!(
+            "warning: {} sets allow-remote, so the test may write to these servers even on other \
+             machines:",
+            test.test_file().unwrap_or(file).display()
+        ));
+        servers.iter().for_each(|server| warn(&format!("  {server}")));
+    }
+    Ok(())
+}
+
+/// The test that decides the verdict of the command.
+struct Tested {
+    test: Test,
+    outcome: Outcome,
+    /// Its replay file, unless it is a search.
+    replayed: Option<PathBuf>,
+}
+
+fn run_one(
+    mut test: Test,
+    replayed: Option<PathBuf>,
+    args: &TestArgs,
+) -> Result<Tested, CommandError> {
     args.record.iter().try_for_each(|path| test.start_recording(path))?;
     let outcome = with_console(args.verbose, |console| {
-        search(test, args.replay.is_some(), args.html.is_some(), console)
+        search(&test, replayed.is_some(), args.html.is_some(), console)
     });
-    outcome.map_err(CommandError::Test)
+    Ok(Tested { outcome: outcome.map_err(CommandError::Test)?, test, replayed })
+}
+
+/// Runs a test. With `--quick`, the first saved replay that does not hold is the result instead.
+/// `given` has the options of the command line.
+fn run(mut test: Test, given: &Spec, args: &TestArgs) -> Result<Tested, CommandError> {
+    if let Some(base) = &args.quick {
+        for file in test.use_quick(base.as_deref(), given).map_err(CommandError::Test)? {
+            let replay = test.saved_replay(&file, given).map_err(CommandError::Test)?;
+            announce(&file, &replay, args)?;
+            let tested = run_one(replay, Some(file.clone()), args)?;
+            let verdict = tested.outcome.verdict;
+            warn(&format!("the replay of {}: {}", file.display(), verdict.name()));
+            if verdict != Verdict::Held {
+                return Ok(tested);
+            }
+        }
+    }
+    run_one(test, args.replay.clone(), args)
 }
 
 /// Prints the report of a recorded test, and returns the exit code of its verdict.
@@ -293,7 +351,7 @@ pub fn command(args: &TestArgs, words: &[OsString]) -> Result<u8, CommandError> 
     let file = file.as_deref();
     file.map_or(Ok(()), reject_recording)?;
     file.map_or(Ok(()), seedlog_init::check_edited)?;
-    let mut test = Test::new(file, spec).map_err(CommandError::Test)?;
+    let mut test = Test::new(file, spec.clone()).map_err(CommandError::Test)?;
     let default = Path::new(DEFAULT_FILE);
     if let Some(used) = test.test_file().or(file)
         && default.symlink_metadata().is_ok()
@@ -318,44 +376,26 @@ pub fn command(args: &TestArgs, words: &[OsString]) -> Result<u8, CommandError> 
     let recording = FileKind::TestRecording.at_option(args.record.as_ref());
     let lcov = FileKind::Lcov.at_option(args.lcov.as_ref());
     check_files(output.files().chain(recording).chain(lcov.clone()), &input_files(file, &test))?;
-    if let Some(file) = file {
-        match test.test_file().filter(|named| *named != file) {
-            Some(named) => {
-                seedlog_init::check_edited(named)?;
-                warn(&format!("{} with {} runs these commands:", file.display(), named.display()));
-            }
-            None => warn(&format!("{} runs these commands:", file.display())),
-        }
-        test.commands().iter().for_each(|command| warn(&format!("  {command}")));
-        let servers = test.servers();
-        if test.spec.allow_remote && !args.spec.allow_remote && !servers.is_empty() {
-            warn(&format!(
-                "warning: {} sets allow-remote, so the test may write to these servers even on \
-                 other machines:",
-                test.test_file().unwrap_or(file).display()
-            ));
-            servers.iter().for_each(|server| warn(&format!("  {server}")));
-        }
-    }
+    file.map_or(Ok(()), |file| announce(file, &test, args))?;
     if args.is_try {
         return try_once(&test, args, &output);
     }
-    let mut outcome = match run(&mut test, args) {
+    let Tested { mut test, mut outcome, replayed } = match run(test, &spec, args) {
         Err(_) if progress::is_interrupted() => {
             warn("sim: interrupted");
             return Ok(progress::INTERRUPTED);
         }
         result => result?,
     };
-    let replayed = args.replay.as_deref();
+    let replayed = replayed.as_deref();
     let saved = save(&test, &mut outcome, replayed).and_then(|()| {
         outcome.further.iter_mut().try_for_each(|further| save(&test, further, replayed))
     });
     if let Err(error) = saved {
         warn(&format!("sim: cannot write the replay file to the current directory: {error}"));
     }
-    // `sim merge` needs the result of every fault of a shard.
-    if args.shard.is_none() {
+    // `sim merge` needs the result of every fault of a shard, and a quick search is short.
+    if args.shard.is_none() && args.quick.is_none() {
         let arguments = words.iter().skip(2).map(|word| word.to_string_lossy().into_owned());
         outcome.add_resume_command(&test, &Vec::from_iter(arguments));
     }

@@ -12,13 +12,11 @@ use super::determinism::report;
 use super::verdicts::{expect, run};
 use super::{directory, python, skip_without_namespaces, skip_without_python};
 
-const KINDS: &str = include_str!("kinds.py");
+pub const KINDS: &str = include_str!("kinds.py");
 /// One kind of fault is enough to run an error branch.
-const FEW_FAULTS: [&str; 8] = [
+pub const FEW_FAULTS: [&str; 6] = [
     "--faults",
     "errors",
-    "--budget",
-    "essential",
     "--reruns",
     "1",
     "--skip",
@@ -26,14 +24,15 @@ const FEW_FAULTS: [&str; 8] = [
      slow-broker,overtake,failover,rebalance",
 ];
 
-fn project(name: &str, bug: &str) -> Option<PathBuf> {
+pub fn project(name: &str, bug: &str) -> Option<PathBuf> {
     if skip_without_python() || skip_without_namespaces() {
         return None;
     }
     let directory = directory(name);
     let file = format!(
         "[test]\ncommand = [{:?}, 'service.py', '{bug}']\ninput = 'payments'\noutput = 'postings'\n\
-         count = 8\nclock = 'simulated'\nvalue = '{{\"id\":\"{{token}}\",\"type\":\"charge\"}}'\n",
+         count = 8\nclock = 'simulated'\nbudget = 'essential'\n\
+         value = '{{\"id\":\"{{token}}\",\"type\":\"charge\"}}'\n",
         python()
     );
     fs::create_dir(directory.join(".git")).unwrap();
@@ -42,7 +41,7 @@ fn project(name: &str, bug: &str) -> Option<PathBuf> {
     Some(directory)
 }
 
-fn line_of(text: &str) -> usize {
+pub fn line_of(text: &str) -> usize {
     KINDS.lines().position(|line| line.contains(text)).unwrap() + 1
 }
 

@@ -72,6 +72,31 @@ fn other_handlers(
     others.map(|block| block.body.clone()).collect()
 }
 
+impl Program {
+    /// Returns when the function around each of some lines first ran for an input, from its first
+    /// line to its last. `normal` has the lines of a run without faults.
+    pub fn first_runs(
+        &self,
+        path: &str,
+        lines: impl Iterator<Item = u32>,
+        normal: &Lines,
+        first_input: Instant,
+    ) -> Vec<RangeInclusive<Instant>> {
+        let (Some(outline), Some(file)) = (self.files.get(path), normal.files.get(path)) else {
+            return Vec::new();
+        };
+        let bodies = lines.filter_map(|line| surroundings(outline, file, line, first_input));
+        let mut bodies = Vec::from_iter(bodies);
+        bodies.dedup();
+        let times = bodies.iter().filter_map(|body| {
+            let runs = file.lines.within(body).filter_map(|(_, run)| Some(run?.at));
+            let times = BTreeSet::from_iter(runs.filter(|at| *at >= first_input));
+            Some(*times.first()?..=*times.last()?)
+        });
+        times.collect()
+    }
+}
+
 impl HandlingCode {
     /// `normal` has the lines of a run without faults.
     #[must_use]

@@ -61,7 +61,8 @@ impl Pass {
 /// The faults that a pass needs.
 #[derive(Clone, Copy)]
 pub enum Required<'a> {
-    /// The essential ones of the plan, and at least one in each of these classes.
+    /// The essential ones of the plan, and at least one in each of these classes. A quick search
+    /// needs only those for which it has time.
     Plan(&'a [Class]),
     /// Those of a replay file.
     Replay,
@@ -133,11 +134,12 @@ impl TestRecord<'_> {
         doubts.extend(race_in_baseline(baseline));
         doubts.extend(unjudged_alternatives(&baseline.scope, &baseline.history));
         doubts.extend(unknown_topics(baseline, self.coverage));
-        let has_plan = matches!(self.required, Required::Plan(_));
-        doubts.extend(untested::after_trials(baseline, &self.coverage.evaluations, has_plan));
+        // Some rows appear only after faults that a replay or a quick search may lack.
+        let is_whole = matches!(self.required, Required::Plan(_)) && !self.coverage.is_quick;
+        doubts.extend(untested::after_trials(baseline, &self.coverage.evaluations, is_whole));
         doubts.extend(untested_recovery(baseline, self.coverage));
         doubts.extend_from_slice(&self.doubts);
-        if has_plan {
+        if is_whole {
             doubts.extend(unsatisfied_invariants(baseline, self.coverage));
         }
         doubts.retain(|doubt| reasons.iter().all(|known| known.reason.text != doubt.text));
@@ -149,7 +151,7 @@ impl TestRecord<'_> {
         let last_resort = match self.required {
             Required::Plan(classes) => {
                 reasons.extend(undecided_by_coverage(self.coverage));
-                untested_class(self.coverage, classes)
+                untested_class(self.coverage, classes).filter(|_| !self.coverage.is_quick)
             }
             Required::Replay => unjudged_replay(self.coverage),
         };

@@ -15,8 +15,11 @@ use crate::undecided::{ReasonId, UndecidedReason};
 pub fn undecided_by_coverage(coverage: &Coverage) -> Option<Undecided> {
     let covered = number(coverage.entries.iter().filter(|entry| entry.status.is_covered()).count());
     let essential = coverage.entries.iter().filter(|entry| entry.is_required());
-    let missing: Vec<&Entry> = essential.filter(|entry| !entry.status.is_covered()).collect();
-    let is_stalled = |entry: &&Entry| matches!(entry.status, Status::Stalled(_));
+    let needed = essential.filter(|entry| !(coverage.is_quick && entry.lacked_time()));
+    let missing: Vec<&Entry> = needed.filter(|entry| !entry.status.is_covered()).collect();
+    let is_stalled = |entry: &&Entry| {
+        matches!(entry.status, Status::Stalled(_)) || (coverage.is_quick && entry.was_inconclusive)
+    };
     if let Some(example) = &coverage.stalled_without_faults {
         let reason = why_stalled(example).prefixed("in a further trial without faults, ");
         return Some(Undecided { example: Some(example.clone()), ..Undecided::new(reason) });
@@ -39,7 +42,9 @@ pub fn undecided_by_coverage(coverage: &Coverage) -> Option<Undecided> {
             let required: Vec<Fault> =
                 case.faults.iter().filter(|fault| !fault.is_optional()).cloned().collect();
             let faults = if required.is_empty() { &case.faults } else { &required };
-            let advice = if *status == Status::Waiting {
+            let advice = if *status == Status::Waiting && coverage.is_quick {
+                "raise --budget".into()
+            } else if *status == Status::Waiting {
                 "raise --budget, or split the test with --shard".into()
             } else {
                 let name = main_fault(faults).map_or("", |fault| fault.action.name());

@@ -79,6 +79,10 @@ impl Status {
         }
     }
 
+    const fn is_inconclusive(&self) -> bool {
+        matches!(self, Status::Stalled(_) | Status::Missed(Miss::Unjudged | Miss::UnknownInputs))
+    }
+
     /// Returns whether the fault had its effect, and its inputs were judged.
     pub const fn is_covered(&self) -> bool {
         matches!(self, Status::Passed | Status::Allowed(_) | Status::Violated | Status::Skipped(_))
@@ -101,6 +105,10 @@ pub struct Entry {
     /// Whether it begins with faults that have led to a new error branch.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_extension: bool,
+    /// Whether an attempt has stalled, or had inputs that could not be judged. Those may have been
+    /// harmed, and a later attempt replaces the status even if it is aborted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_inconclusive: bool,
     /// Whether it was aborted because it needed too much of the budget.
     #[serde(skip)]
     pub is_too_slow: bool,
@@ -119,6 +127,7 @@ impl Entry {
             attempts: 0,
             is_at_recovery: false,
             is_extension: false,
+            was_inconclusive: false,
             is_too_slow: false,
             cost_per_bug: None,
         }
@@ -153,6 +162,13 @@ impl Entry {
             | Status::Violated
             | Status::Skipped(_) => false,
         }
+    }
+
+    /// Returns whether it is not covered only because the search has ended.
+    pub fn lacked_time(&self) -> bool {
+        let is_pending =
+            matches!(self.status, Status::Waiting | Status::Running) || self.needs_run();
+        is_pending && !self.was_inconclusive && !self.status.is_inconclusive()
     }
 
     /// Returns whether a result shows that no trial can count on the request of its fault.
@@ -275,6 +291,8 @@ pub struct Coverage {
     /// What the search leaves out, and why.
     pub omitted: Vec<String>,
     pub extent: Extent,
+    /// Whether the search can pass without the cases for which it has no time.
+    pub is_quick: bool,
     pub trials: u64,
     /// The rounds whose faults had their effect, and whose inputs were all judged.
     pub(crate) covered_rounds: u64,
@@ -631,6 +649,7 @@ impl Coverage {
                     entry.case.is_essential = false;
                 }
                 entry.lacks_kill = round.lacks_kill();
+                entry.was_inconclusive |= status.is_inconclusive();
                 entry.status = status;
             }
         }

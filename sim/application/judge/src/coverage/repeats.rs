@@ -36,7 +36,9 @@ impl Coverage {
 
     pub fn rank(&self, id: usize) -> Rank {
         let Entry { ref case, cost_per_bug, .. } = self.entries[id];
-        Rank { waits: case.is_long() && !self.has_bug, cost_per_bug, id }
+        // Unless a search must run every essential case, it might never reach the long ones.
+        let may_end_early = self.has_bug || self.is_quick;
+        Rank { waits: case.is_long() && !may_end_early, cost_per_bug, id }
     }
 
     /// Lets the other cases come before those that include the faults of a failure.

@@ -3,8 +3,9 @@
 //! `sources` finds the files that a line mentions in the user's project.
 //! `logged` picks the lines for one input. `threads` reads the thread dump of a hang, and `sender`
 //! one that was taken at a request. `program` finds the source for the lines that the probes have
-//! recorded, and `lines` the places that those show.
+//! recorded, and `lines` the places that those show. `changes` has the lines that a commit changes.
 
+mod changes;
 mod lines;
 mod logged;
 mod program;
@@ -18,6 +19,7 @@ use seedlog_judge::trial::Finished;
 pub use seedlog_lines::Place;
 use serde::{Deserialize, Serialize};
 
+pub use self::changes::{Changes, GitError};
 pub use self::lines::{InvolvedLine, Part, involved_lines};
 pub use self::logged::{Logged, TrialLog};
 pub use self::program::Listing;

@@ -175,9 +175,11 @@ impl Judge<'_> {
             times: search.times,
             topics: search.topics,
             reached: search.reached,
+            changed: search.changed,
             ..Results::default()
         };
         results.coverage.omitted = search.omitted;
+        results.coverage.is_quick = search.settings.quick.is_some();
         self.judge_normal_runs(&mut results)?;
         results.sample = self.example(search.sample)?;
         for obstacle in search.obstacles {

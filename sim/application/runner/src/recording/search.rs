@@ -10,7 +10,9 @@ use crate::conclusion::Undecided;
 use crate::coverage::{Entry, Example};
 use crate::diagnosis::Cause;
 use crate::fault::Fault;
-use crate::results::{BaselineSource, Finding, Reached, Reruns, Results, Settings, Times, Topics};
+use crate::results::{
+    BaselineSource, ChangedCode, Finding, Reached, Reruns, Results, Settings, Times, Topics,
+};
 use crate::scope::Scope;
 use crate::spec::Test;
 use crate::undecided::UndecidedReason;
@@ -112,6 +114,8 @@ pub struct SearchRecord {
     pub topics: Option<Topics>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reached: Option<Reached>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed: Option<ChangedCode>,
 }
 
 const fn is_zero(count: &usize) -> bool {
@@ -143,6 +147,7 @@ impl SearchRecord {
             times: results.times.clone(),
             topics: results.topics.clone(),
             reached: results.reached.clone(),
+            changed: results.changed.clone(),
         }
     }
 }

@@ -13,6 +13,7 @@ mod invariants;
 mod json;
 mod network;
 mod page;
+mod quick;
 mod race;
 mod reached;
 mod rows;
@@ -56,6 +57,7 @@ pub use classes::ClassTable;
 use code::{CodeReport, Lead};
 use conclusion::{Conclusion, help};
 pub use effects::{Effects, printable};
+use quick::QuickReport;
 pub use rows::{describe_baseline, describe_requests, describe_rounds};
 pub use shards::{ShardError, merge_shards};
 
@@ -319,18 +321,22 @@ impl Outcome {
     fn held(test: &Settings, results: &Results, pass: Pass, is_replay: bool) -> Outcome {
         let sample = &results.sample;
         let trials = counted(pass.trials(), "trial");
-        let mut summary = format!("{} in {trials}", judged_claims(test, results));
+        let extent = match QuickReport::new(test, results) {
+            Some(quick) => quick.extent(&trials),
+            None if is_replay && sample.is_some() => trials,
+            None => format!("{trials} with {}", shards::describe_share(pass.share())),
+        };
+        let mut summary = format!("{} in {extent}", judged_claims(test, results));
         let accepted = (!results.accepted.is_empty())
             .then(|| counted(number(results.accepted.len()), "accepted finding"));
         if let Some(example) = sample.as_ref().filter(|_| is_replay) {
             summary.extend(accepted.map(|findings| format!(", except for {findings}")));
             return Outcome::plain(test, Conclusion::Held(pass), summary).with_round(test, example);
         }
-        let _ = write!(summary, " with {}", shards::describe_share(pass.share()));
         if test.shard.count > 1 {
             let _ = write!(summary, ", in shard {}/{}", test.shard.index + 1, test.shard.count);
         }
-        if test.names_classes {
+        if test.names_classes && test.quick.is_none() {
             let _ = write!(summary, " ({})", ClassTable::new(test, results).held());
         }
         let exceptions = [&test.skip[..], accepted.as_slice()].concat();
@@ -420,7 +426,7 @@ impl Outcome {
                 format!("the input has another output; if that is right, add {line} to [test]");
             outcome.rows.advice.push(("hint", hint));
         }
-        outcome.add_reached(&results);
+        outcome.add_reached(test, &results);
         if findings.is_empty() {
             outcome.rows.advice.extend(health::rows(&results));
         }
@@ -463,10 +469,13 @@ impl Outcome {
     }
 
     /// A pass says in its first lines how much of the code it is about.
-    fn add_reached(&mut self, results: &Results) {
+    fn add_reached(&mut self, test: &Settings, results: &Results) {
         let Some(reached) = results.reached.as_ref().filter(|_| results.has_plan) else { return };
         if self.verdict == Verdict::Held {
             self.rows.reached = reached::code_rows(reached, results.clock);
+            self.rows
+                .reached
+                .extend(QuickReport::new(test, results).iter().flat_map(QuickReport::rows));
             self.rows.reached.extend(reached::type_rows(reached));
         } else {
             self.rows.search.extend(reached::type_rows(reached));

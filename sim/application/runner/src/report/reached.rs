@@ -11,10 +11,10 @@ use crate::results::{Reached, Untested};
 use crate::secrets::HIDDEN;
 
 /// The most places that a row lists. The page and the JSON have all.
-const MAX_PLACES: usize = 3;
+pub const MAX_PLACES: usize = 3;
 const MAX_TYPES: usize = 12;
 
-fn listed(items: impl IntoIterator<Item = String>, most: usize) -> String {
+pub fn listed(items: impl IntoIterator<Item = String>, most: usize) -> String {
     let mut items = Vec::from_iter(items);
     let more = items.split_off(items.len().min(most)).len();
     items.extend((more > 0).then(|| format!("and {more} more")));

@@ -247,6 +247,9 @@ pub fn caveats(coverage: &Coverage) -> Vec<Row> {
             Status::Skipped(_) => status.detail(),
             _ if *is_chain || status.is_covered() => continue,
             Status::Stalled(_) => "the application stalled".into(),
+            Status::Waiting | Status::Running if coverage.is_quick => {
+                format!("{}; a search without --quick tests all essential ones", status.detail())
+            }
             Status::Waiting | Status::Running => {
                 format!("{}; --budget full tests all", status.detail())
             }

@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::classes::{ClassJson, ClassTable};
+use super::quick::QuickReport;
 use super::shards::PlanResult;
 use super::{clock, network, reached, rows, stores, writes};
 use crate::claim::Kind;
@@ -41,6 +42,8 @@ struct SearchJson<'a> {
     classes: Vec<ClassJson>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reached: Option<reached::ReachedJson<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    quick: Option<QuickReport<'a>>,
     plan: PlanResult,
 }
 
@@ -177,6 +180,7 @@ pub fn to_map(
         kafka: test.kafka.as_deref(),
         classes: classes.json(),
         reached: results.reached.as_ref().map(reached::json),
+        quick: QuickReport::new(test, results),
         plan: PlanResult::new(test, results, classes),
     };
     let Ok(Value::Object(map)) = serde_json::to_value(json) else {

@@ -104,6 +104,7 @@ pub struct ShardResult {
     trials: u64,
     doubts: Vec<String>,
     classes: Vec<Value>,
+    quick: Option<Value>,
     plan: PlanResult,
 }
 
@@ -128,10 +129,11 @@ impl ShardResult {
         let has_other_doubt = self.cause.is_some()
             || self.doubts.is_empty()
             || self.doubts.iter().any(|doubt| !removable.contains(doubt));
+        // A replay has no plan, and a quick search need not have covered its essential faults.
+        let is_shard = !self.classes.is_empty() && self.quick.is_none();
         match self.verdict {
+            ShardVerdict::Held | ShardVerdict::Undecided if !is_shard => ShardVerdict::Undecided,
             ShardVerdict::Undecided if !has_other_doubt => ShardVerdict::Held,
-            // A replay has no plan.
-            ShardVerdict::Held if self.classes.is_empty() => ShardVerdict::Undecided,
             ShardVerdict::Held | ShardVerdict::Undecided | ShardVerdict::Violated => self.verdict,
         }
     }
@@ -257,7 +259,7 @@ pub fn merge_shards(results: &[ShardResult]) -> Result<MergedShards, ShardError>
     let reason = conclusion.reason().map(ReasonId::name);
     let summary = match failure {
         Some(shard) if shard.verdict == ShardVerdict::Held => {
-            "a replay is no shard of a search".into()
+            "a replay or a quick search is no shard of a search".into()
         }
         Some(shard) => format!("in shard {}/{}, {}", shard.plan.shard, first.shards, shard.summary),
         None => pass.map_or_else(|doubt| doubt.text, |pass| describe_pass(first, pass)),
@@ -320,6 +322,7 @@ mod tests {
             trials: 3,
             doubts,
             classes,
+            quick: None,
             plan,
         }
     }

@@ -24,8 +24,8 @@ pub use self::accept::{failed_call, is_acceptable};
 pub use self::accounting::{Accounting, JudgedTrial};
 use self::health::Health;
 pub use self::measure::{Measurement, measure};
-pub use self::reached::{Reached, Untested};
-pub use self::settings::Settings;
+pub use self::reached::{ChangedCode, Reached, Untested};
+pub use self::settings::{QuickSettings, Settings};
 pub use self::suspect::Suspect;
 pub use self::times::Times;
 use crate::baseline::Baseline;
@@ -163,6 +163,7 @@ pub struct Results {
     /// The lines that the counted trials have run. A recording has only what they have reached.
     pub lines: Lines,
     pub reached: Option<Reached>,
+    pub changed: Option<ChangedCode>,
     /// The source for the page.
     pub listings: Vec<Listing>,
 }

@@ -11,6 +11,16 @@ pub struct Untested {
     pub place: Place,
 }
 
+/// What a quick search has done about the lines that a commit has changed.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct ChangedCode {
+    /// The number of cases at the start of the plan that are at requests of that code.
+    pub cases: usize,
+    /// The number of new lines that any trial has run.
+    pub ran: usize,
+    pub not_run: Vec<Place>,
+}
+
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Reached {
     /// It is false for a plain start, and for the replay of a trial that had none.

@@ -1,5 +1,7 @@
 //! The options on which a report depends. They have no command and no secret.
 
+use std::path::PathBuf;
+
 use seedlog_catalog::stores::{StoreKind, store_named};
 use serde::{Deserialize, Serialize};
 
@@ -10,6 +12,17 @@ use crate::spec::RecordedTrial;
 use crate::spec::{Accepted, Test};
 use crate::transcript::Transcript;
 use crate::trial::Finished;
+
+/// What a quick search has started from.
+#[derive(Clone, Deserialize, Serialize)]
+pub struct QuickSettings {
+    pub commit: String,
+    pub base: Option<String>,
+    pub seed: Option<u32>,
+    /// The replay files, which have held.
+    pub replays: Vec<String>,
+    pub replays_not_run: Vec<String>,
+}
 
 #[derive(Clone, Deserialize, Serialize)]
 pub struct Settings {
@@ -45,6 +58,8 @@ pub struct Settings {
     /// The hash of seedlog and of the application's source, in a shard.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quick: Option<QuickSettings>,
     /// Only a test that has just run can write replay files.
     #[serde(skip)]
     test: Option<Box<Test>>,
@@ -75,6 +90,13 @@ impl Settings {
             rerun_options: test.rerun_options(),
             digest: test.digest(),
             build: (test.shard.count > 1).then(|| test.build()),
+            quick: test.quick.as_ref().map(|quick| QuickSettings {
+                commit: quick.changes.commit.clone(),
+                base: quick.changes.base.clone(),
+                seed: test.spec.seed,
+                replays: names(&quick.replays),
+                replays_not_run: names(&quick.unassigned),
+            }),
             test: Some(Box::new(test.clone())),
         }
     }
@@ -91,6 +113,10 @@ impl Settings {
         let test = self.test.as_ref()?;
         Some(test.replay_file(faults, trial.and_then(|trial| record(test, trial, faults))))
     }
+}
+
+fn names(paths: &[PathBuf]) -> Vec<String> {
+    paths.iter().map(|path| path.display().to_string()).collect()
 }
 
 /// Returns what repeats a trial, for a replay file with some faults.

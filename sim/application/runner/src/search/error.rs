@@ -21,6 +21,8 @@ pub enum SearchError {
     #[error(transparent)]
     Spec(#[from] SpecError),
     #[error(transparent)]
+    Git(#[from] crate::code::GitError),
+    #[error(transparent)]
     Skip(#[from] InvalidSkip),
     #[error(transparent)]
     Fault(#[from] InvalidFault),

@@ -78,6 +78,15 @@ impl Exploration<'_> {
         (self.context.workspace.is_interrupted)() || Instant::now() >= self.deadline
     }
 
+    /// The budget of a quick search begins with its faults, and the essential ones get no more.
+    fn start_quick_budget(&mut self) {
+        if self.context.test.quick.is_some() {
+            lock(&self.coverage).is_quick = true;
+            self.deadline = Instant::now() + self.context.test.budget;
+            self.soft_deadline = self.deadline;
+        }
+    }
+
     fn take(&self, state: Option<State>) -> Option<Job> {
         if self.should_stop() || lock(&self.failure).is_some() {
             return None;
@@ -290,6 +299,7 @@ impl Search<'_> {
         let mut plan = self.plan(baseline, speed.unwrap_or(1));
         let resume = self.resume(&mut plan, results);
         let planned = plan.cases.len();
+        self.order_by_changes(baseline, &mut plan, results)?;
         let deadline = self.deadline_for(&plan);
         // A small shard may have no essential case, and cannot hold without any case.
         let is_all_optional = plan.cases.iter().all(|case| !case.is_essential);
@@ -331,6 +341,7 @@ impl Search<'_> {
             can_search &= self.works_with_competition(&trial, results);
             suspects.extend(self.record(&exploration, &trial, results));
         }
+        exploration.start_quick_budget();
         let mut failures = Failures::new(self.context.test, results.sample.as_ref());
         self.examine_all(&mut exploration, suspects, &mut failures)?;
         while can_search && !(test.spec.fail_fast && failures.has_bug()) {

@@ -25,6 +25,7 @@ mod kafka;
 mod monitor;
 mod normal;
 mod progress;
+mod quick;
 mod scheduler;
 mod scope;
 mod self_test;
@@ -591,7 +592,7 @@ impl Search<'_> {
         let files = reached.reach.files.iter();
         results.listings = files.filter_map(|file| sources.listing(file, secrets)).collect();
         results.reached = Some(reached);
-        Ok(())
+        self.add_changed_lines(results)
     }
 
     /// Replays some faults, or searches for them.

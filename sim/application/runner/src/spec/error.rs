@@ -133,6 +133,10 @@ pub enum SpecError {
     TableInBoth { replay: PathBuf, file: PathBuf },
     #[error("{}:{line}: test is an array; write it as one table, [test]", path.display())]
     TestArray { path: PathBuf, line: usize },
+    #[error("--quick stops after a time; pass one such as --budget 5m, or leave out --quick")]
+    QuickWithoutTime,
+    #[error(transparent)]
+    Git(#[from] crate::code::GitError),
     #[error("jobs: expected 1 to 64")]
     Jobs,
     #[error("the only bound is 0; to allow it, pass --skip stuck")]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use seedlog::ids::TopicName;
@@ -52,7 +52,7 @@ impl Test {
     /// Returns a test with the default inputs, for a cluster that gets none.
     pub(crate) fn without_options() -> Result<Test, SpecError> {
         let spec = Spec { command: vec!["true".into()], ..Spec::default() };
-        Test::validate(None, spec)
+        Test::validate(None, spec, Path::new("."))
     }
 
     /// Returns the test with only the topics of its file, so that its command can create others.

@@ -26,6 +26,7 @@ mod liveness;
 mod merge;
 mod name;
 mod options;
+mod quick;
 mod replay;
 mod schema;
 mod skip;
@@ -154,6 +155,7 @@ pub struct Test {
     pub shard: Shard,
     /// What earlier searches have finished.
     pub resume: Option<Resume>,
+    pub(crate) quick: Option<quick::Quick>,
     pub(crate) has_file: bool,
     test_file: Option<replay::TestFile>,
     /// Whether the command line has replaced the command of a replay file.
@@ -410,10 +412,11 @@ impl Test {
     /// # Errors
     /// Returns a one-line message that names the place and the fix.
     pub fn new(path: Option<&Path>, spec: Spec) -> Result<Test, String> {
-        Test::validate(path, spec).map_err(|error| error.to_string())
+        Test::validate(path, spec, Path::new(".")).map_err(|error| error.to_string())
     }
 
-    fn validate(path: Option<&Path>, mut spec: Spec) -> Result<Test, SpecError> {
+    /// If the options replace the command of a replay file, that command runs in `here`.
+    fn validate(path: Option<&Path>, mut spec: Spec, here: &Path) -> Result<Test, SpecError> {
         let mut setup = Setup { text: "# A test of an application.\n".into(), ..Setup::default() };
         let mut runs_here = false;
         let mut changed = None;
@@ -457,7 +460,7 @@ impl Test {
         let is_replicated = cluster.cluster.brokers >= 3;
         add_defaults(&mut setup, is_replicated)?;
 
-        let application_directory = if runs_here { ".".into() } else { directory.clone() };
+        let application_directory = if runs_here { here.into() } else { directory.clone() };
         let budget = budget::Budget::parse(spec.budget.as_ref())?;
         let mut test = Test {
             secrets: commands::find_secrets(&spec, &application_directory, &file_variables)?,
@@ -486,6 +489,7 @@ impl Test {
             tls: seedlog_logins::Tls::default(),
             repeats_loss: false,
             resume: None,
+            quick: None,
             start_time: Arc::default(),
             shard: Shard::new(0, 1),
             max_recovery: claimed.recovery,

@@ -91,7 +91,7 @@ impl TestFile {
 }
 
 /// Returns the absolute path of a file that exists. If that is a link, its own directory counts.
-fn located(file: &Path) -> Option<PathBuf> {
+pub(super) fn located(file: &Path) -> Option<PathBuf> {
     let directory = std::path::absolute(file).ok()?.parent()?.canonicalize().ok()?;
     Some(directory.join(file.file_name()?)).filter(|path| path.is_file())
 }
@@ -101,7 +101,7 @@ fn located(file: &Path) -> Option<PathBuf> {
 ///
 /// The test of another service could hold although the bug is back, so only one file may match. For
 /// that reason, a name without a directory is not looked for higher up if there is no repository.
-fn find_test_file(replay: &Path, name: &Path) -> Result<PathBuf, SpecError> {
+pub(super) fn find_test_file(replay: &Path, name: &Path) -> Result<PathBuf, SpecError> {
     let current = Path::new(".").canonicalize().unwrap_or_default();
     let beside = located(replay).and_then(|path| Some(path.parent()?.to_owned()));
     let is_explicit = name.starts_with(".") || name.starts_with("..");
