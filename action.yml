@@ -11,7 +11,9 @@ inputs:
     description: Further arguments for each replay, such as `-- python billing.py`.
     default: ""
   search:
-    description: Whether to search for new failures, `true` or `false`.
+    description: >-
+      Whether to search for new failures, `true` or `false`. `quick` runs the committed replay files
+      and a short search, for a pull request.
     default: "true"
   working-directory:
     description: The directory in which `sim test` runs.

@@ -80,8 +80,10 @@ def plan() -> list[Test]:
     search = read_input("search")
     if search == "true":
         tests.append(Test("search", "search", read_arguments("args")))
+    elif search == "quick":
+        tests.append(Test("quick search", "search", ["--quick", *read_arguments("args")]))
     elif search != "false":
-        raise InputError(f"search: {search!r} is invalid; write true or false")
+        raise InputError(f"search: {search!r} is invalid; write true, quick or false")
     if not tests:
         raise InputError("there is nothing to test; set `replays`, or remove `search: false`")
     return tests

@@ -13,6 +13,7 @@ import run
 SIM = """
 shift 4
 printf '%s\n' "$@" >>arguments
+[ "$1" != --quick ] || shift
 name=${1#--replay=}
 cat "$name"
 printf '::warning::progress' >&2
@@ -83,6 +84,13 @@ def test_all_tests_run_and_the_worst_decides(monkeypatch: pytest.MonkeyPatch) ->
     assert run.main() == 3
     expected = ["--replay=a.toml", "-v", "--replay=b c.toml", "-v", "search", "--", "$(a b)"]
     assert Path("arguments").read_text().splitlines() == expected
+
+
+def test_a_quick_search_gets_its_option(monkeypatch: pytest.MonkeyPatch) -> None:
+    prepare("search", "held", 0)
+    monkeypatch.setenv("SEEDLOG_ACTION_SEARCH", "quick")
+    assert run.main() == 0
+    assert Path("arguments").read_text().splitlines() == ["--quick", "search"]
 
 
 @pytest.mark.parametrize(
