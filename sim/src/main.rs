@@ -2,9 +2,7 @@
 
 use std::process::ExitCode;
 
-/// Most events allocate and free a few small values, so a fast allocator pays off.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use seedlog_allocator as _;
 
 fn main() -> ExitCode {
     seedlog_sim::command::main()

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Parser};
+use seedlog_allocator as _;
 use seedlog_mutation_switch::{self as switch, CATALOG, Kind, MODULES, Mutant, hash};
 use seedlog_sim::analysis::parallel::cores;
 use seedlog_sim::{command, print};
@@ -20,10 +21,6 @@ use seedlog_sim::{command, print};
 use crate::error::HuntError;
 use crate::row::{Method, Outcome, Row, Table};
 use crate::suite::{Checks, TestCase};
-
-/// The same allocator as in `sim`.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const ROWS: &str = "reports/mutation.jsonl";
 const PAGE: &str = "reports/mutation.md";

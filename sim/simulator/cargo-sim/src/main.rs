@@ -10,12 +10,9 @@ use std::process::{Command, ExitCode};
 
 use clap::Args;
 use clap::error::ErrorKind;
+use seedlog_allocator as _;
 use seedlog_commands::command::cli::{self, Arguments};
 use seedlog_commands::command::{dispatch, exit_code, parse, report_usage};
-
-/// The same allocator as that of `sim`.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The prefixes of the variables that describe this package. A build script that sees them runs
 /// again.
