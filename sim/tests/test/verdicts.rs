@@ -49,6 +49,19 @@ fn a_search_finds_an_early_commit_and_its_replay_file_holds_after_the_fix() {
 }
 
 #[test]
+fn a_lone_kill_at_an_early_commit_is_replayed_with_delayed_outputs() {
+    let directory = project("lone-kill");
+    let kill = KILL.replace("'before'", "'early-commit'").replace("Produce", "OffsetCommit");
+    fs::write(directory.join("kill.toml"), kill).expect("the file is writable");
+    let options = ["--replay", "kill.toml", "--count", "20"];
+    let output = expect(test(&directory, &options, &["commits-early"]), 1, "commit-before-ack");
+    // On the real clock, the kill has time to come before the outputs.
+    let is_simulated = !output.contains("using the real clock");
+    assert_eq!(output.contains("the outputs are delayed"), is_simulated, "{output}");
+    expect(test(&directory, &options, &[]), 0, "held");
+}
+
+#[test]
 fn the_shards_of_a_search_hold_only_together() {
     let directory = project("shards");
     let options = "--count 10 --faults crashes --budget essential --json --shard";

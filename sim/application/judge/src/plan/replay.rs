@@ -135,7 +135,7 @@ impl Plan {
     }
 
     /// A kill that loses an input races with its writes. Returns the cases that hold those back.
-    fn with_delayed_writes(&self, kill: &Fault) -> Vec<Vec<Fault>> {
+    pub fn with_delayed_writes(&self, kill: &Fault) -> Vec<Vec<Fault>> {
         if kill.action != Action::Kill || kill.state.is_some_and(|state| !state.committed) {
             return Vec::new();
         }

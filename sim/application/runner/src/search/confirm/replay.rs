@@ -148,19 +148,41 @@ impl Search<'_> {
         baseline: &Baseline,
         faults: &[Fault],
     ) -> Result<Vec<Series>, SearchError> {
+        let delayed = self.with_delayed_outputs(baseline, faults);
+        let with_delays = self.run_nearby(baseline, &delayed)?;
+        if with_delays.iter().any(|series| self.violation(baseline, series).is_some()) {
+            (self.console.line)("the outputs are delayed, so that the kill can come before them");
+            return Ok(with_delays);
+        }
         let mut all = self.run_given(baseline, faults)?;
         if all
             .iter()
             .all(|series| series.decided().is_some() && self.violation(baseline, series).is_none())
         {
-            let mut lists = self.nearby(baseline, &all);
+            let mut lists = self.nearby(baseline, &all, &delayed);
             // The first rerun has no long delays, so it may hide a race that a fix has left.
             if self.reruns() == 1 && self.context.clock.is_simulated() {
                 lists.splice(..0, all.iter().map(|series| series.faults.clone()));
             }
             all.extend(self.run_nearby(baseline, &lists)?);
         }
+        all.extend(with_delays);
         Ok(all)
+    }
+
+    fn whole_plan(&self, baseline: &Baseline) -> Plan {
+        Plan::new(baseline, &Scope { shard: Shard::new(0, 1), ..self.scope() })
+    }
+
+    /// Returns the forms of a lone kill at an early commit that also delay the outputs. On the
+    /// simulated clock, computing takes no time, so the outputs would usually come before the kill.
+    fn with_delayed_outputs(&self, baseline: &Baseline, faults: &[Fault]) -> Vec<Vec<Fault>> {
+        match faults {
+            [kill] if kill.is_optional() && self.context.clock.is_simulated() => {
+                self.whole_plan(baseline).with_delayed_writes(kill)
+            }
+            _ => Vec::new(),
+        }
     }
 
     /// Runs the faults of the file, at the requests that the application sends today.
@@ -216,13 +238,19 @@ impl Search<'_> {
         Ok(moved.into_iter().map(|faults| Series { faults, trials: Vec::new() }).collect())
     }
 
-    /// Returns the faults at each nearby moment, unless they have met their harmful state.
-    fn nearby(&self, baseline: &Baseline, given: &[Series]) -> Vec<Vec<Fault>> {
-        let plan = Plan::new(baseline, &Scope { shard: Shard::new(0, 1), ..self.scope() });
+    /// Returns the faults at each nearby moment, unless they have met their harmful state or have
+    /// been `tried`.
+    fn nearby(
+        &self,
+        baseline: &Baseline,
+        given: &[Series],
+        tried: &[Vec<Fault>],
+    ) -> Vec<Vec<Fault>> {
+        let plan = self.whole_plan(baseline);
         let mut lists = Vec::new();
         for series in given.iter().filter(|series| !series.has_met_state(baseline)) {
             let mut nearby = plan.nearby(baseline, &series.faults);
-            nearby.retain(|faults| !lists.contains(faults));
+            nearby.retain(|faults| !lists.contains(faults) && !tried.contains(faults));
             lists.extend(nearby);
         }
         if lists.is_empty() {
