@@ -39,6 +39,7 @@ Essential faults:
   minimum for a pass, such as a crash just after a commit. They run first, and a
   test that misses one is undecided. A few random chains of several faults run
   with them. The other faults and further chains use the rest of the budget.
+  With --quick, a test can pass without the essential faults that do not fit.
 
 Your own rules:
   A test file can also have steps, such as two withdrawals at the same time, and
@@ -92,7 +93,7 @@ const GROUPS: &[Group] = &[
     },
     Group {
         heading: "Choose the faults",
-        options: "budget faults skip fail-fast keep-going upgrade grace-period seed",
+        options: "budget quick faults skip fail-fast keep-going upgrade grace-period seed",
     },
     Group { heading: "Repeat a failure", options: "replay debug exact kafka" },
     Group { heading: "Write reports", options: "verbose html json junit lcov record" },
