@@ -191,7 +191,9 @@ def measure_replay(search: list[str], service: Service) -> Result:
         reap_all()
         # A command after `--` would not run in the directory of the example.
         line = f"command = {json.dumps(service.fixed_command)}"
-        file.write_text(re.sub(r"(?ms)^command = \[.*?\]$", line, file.read_text(), count=1))
+        # A replay file has a command only if it does not name its test file.
+        text = re.sub(r"(?ms)^command = \[.*?\]$", "", file.read_text(), count=1)
+        file.write_text(text.replace("[test]\n", f"[test]\n{line}\n", 1))
         return run([*search[:-1], "--replay", str(file)], None)
 
 
