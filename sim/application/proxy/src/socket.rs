@@ -1,8 +1,8 @@
 //! Blocking sockets that another thread can close, and their buffers.
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, AsRawFd as _, BorrowedFd};
 use std::os::unix::net::UnixStream;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use nix::errno::Errno;
 use nix::libc;
 use nix::poll::{PollFd, PollFlags, PollTimeout};
+use nix::sys::socket::{MsgFlags, recv};
 use seedlog_clock::Clock;
 pub use seedlog_clock::lock;
 pub use seedlog_postgres::Address;
@@ -47,6 +48,15 @@ pub enum Socket {
     Unix(UnixStream),
 }
 
+impl AsFd for Socket {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        match self {
+            Self::Tcp(stream) => stream.as_fd(),
+            Self::Unix(stream) => stream.as_fd(),
+        }
+    }
+}
+
 impl Socket {
     pub fn tcp(stream: TcpStream) -> io::Result<Self> {
         stream.set_nodelay(true)?;
@@ -71,15 +81,17 @@ impl Socket {
     /// has ended for any reason.
     pub fn read(&self, buffer: &mut Vec<u8>) -> usize {
         let mut bytes = [0; READ_SIZE];
+        // The bytes have often arrived, and a read that cannot block does not stop a traced thread.
+        let mut flags = MsgFlags::MSG_DONTWAIT;
         loop {
-            let read = match self {
-                Self::Tcp(stream) => (&mut &*stream).read(&mut bytes),
-                Self::Unix(stream) => (&mut &*stream).read(&mut bytes),
-            };
-            if !read.as_ref().is_err_and(|error| error.kind() == ErrorKind::Interrupted) {
-                let count = read.unwrap_or(0);
-                buffer.extend_from_slice(&bytes[..count]);
-                return count;
+            match recv(self.as_fd().as_raw_fd(), &mut bytes, flags) {
+                Err(Errno::EINTR) => {}
+                Err(Errno::EAGAIN) if !flags.is_empty() => flags = MsgFlags::empty(),
+                read => {
+                    let count = read.unwrap_or(0);
+                    buffer.extend_from_slice(&bytes[..count]);
+                    return count;
+                }
             }
         }
     }
@@ -94,14 +106,11 @@ impl Socket {
     /// Writes what the socket accepts at once, and returns the number of bytes. It writes nothing
     /// on macOS, where such a call may block.
     fn write_without_blocking(&self, bytes: &[u8]) -> usize {
-        let socket = match self {
-            Self::Tcp(stream) => SockRef::from(stream),
-            Self::Unix(stream) => SockRef::from(stream),
-        };
         if cfg!(not(target_os = "linux")) || bytes.is_empty() {
             return 0;
         }
-        socket.send_with_flags(bytes, libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL).unwrap_or(0)
+        let flags = libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL;
+        SockRef::from(self).send_with_flags(bytes, flags).unwrap_or(0)
     }
 
     pub fn shutdown(&self, how: Shutdown) {
@@ -112,10 +121,7 @@ impl Socket {
     }
 
     fn interest(&self, flags: PollFlags) -> PollFd<'_> {
-        match self {
-            Self::Tcp(stream) => PollFd::new(stream.as_fd(), flags),
-            Self::Unix(stream) => PollFd::new(stream.as_fd(), flags),
-        }
+        PollFd::new(self.as_fd(), flags)
     }
 
     pub fn readable_within(&self, milliseconds: u16) -> bool {

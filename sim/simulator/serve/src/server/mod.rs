@@ -2,17 +2,20 @@
 //!
 //! Each cluster has a thread (`cluster`) that runs its `driver`, so that a busy one does not delay
 //! the others. One more thread runs all sockets (`socket`) and the HTTP APIs (`control` and
-//! `registry`). `proxy` puts the same sockets and rules in front of a real cluster.
+//! `registry`). `proxy` puts the same sockets and rules in front of a real cluster. On a simulated
+//! clock, the driver serves most sockets itself (`direct`). Both kinds use `requests`.
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "this is the driver")]
 
 mod cluster;
 mod control;
+mod direct;
 pub mod discovery;
 mod driver;
 mod error;
 mod http;
 mod proxy;
 mod registry;
+mod requests;
 pub mod security;
 mod socket;
 

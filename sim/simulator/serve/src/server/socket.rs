@@ -1,29 +1,24 @@
 //! The listeners of brokers, and the sockets of clients.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
-use bytes::{Buf as _, Bytes, BytesMut};
+use bytes::Bytes;
 use seedlog_clock::lock;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
+use super::direct::DirectSocket;
+use super::requests::{Requests, TLS_HANDSHAKE};
 use super::security::{Security, Stream};
 use crate::server::error::{FrameError, ServerError};
 
-/// The default of Kafka's `socket.request.max.bytes`.
-const MAX_FRAME: usize = 100 << 20;
-/// A connection is not read while its unanswered requests weigh this much. A Produce request weighs
-/// its size and a little more. Others weigh more, because their responses can be large.
-const MAX_WEIGHT: usize = 16 << 20;
-const PRODUCE_WEIGHT: usize = 32 << 10;
-const OTHER_WEIGHT: usize = 2 << 20;
 pub const READ_SIZE: usize = 16 << 10;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
@@ -47,6 +42,13 @@ pub enum SocketEvent {
         conn: u32,
         reason: Option<String>,
     },
+}
+
+impl SocketEvent {
+    pub fn close(conn: u32, broker: u32, error: Option<FrameError>) -> SocketEvent {
+        let reason = error.map(|error| format!("b{broker} closed a connection: {error}"));
+        SocketEvent::Close { conn, reason }
+    }
 }
 
 pub fn bind_error(address: SocketAddr, error: io::Error, option: &'static str) -> ServerError {
@@ -114,6 +116,8 @@ pub struct Port<M> {
     /// The number of connections that the cluster has had.
     pub count: Arc<AtomicU32>,
     pub security: Option<Arc<dyn Security>>,
+    /// The message that gives the cluster a socket without TLS, if it serves those itself.
+    pub direct: Option<fn(DirectSocket) -> M>,
 }
 
 impl<M: From<SocketEvent> + Send + 'static> Port<M> {
@@ -152,82 +156,100 @@ impl<M: From<SocketEvent> + Send + 'static> Port<M> {
                 tokio::time::sleep(RETRY_DELAY).await;
                 continue;
             };
-            let conn = self.count.fetch_add(1, Ordering::Relaxed);
-            let port @ (_, broker) = self.id;
-            let mailbox = self.mailbox.clone();
-            let security = self.security.clone();
-            tokio::spawn(async move {
-                let reason = relay(stream, conn, port, &mailbox, security.as_deref()).await.err();
-                let reason =
-                    reason.map(|reason| format!("b{broker} closed a connection: {reason}"));
-                mailbox.send(SocketEvent::Close { conn, reason }.into()).is_ok()
-            });
+            let connection = Connection {
+                conn: self.count.fetch_add(1, Ordering::Relaxed),
+                port: self.id,
+                mailbox: self.mailbox.clone(),
+                security: self.security.clone(),
+                direct: self.direct,
+            };
+            tokio::spawn(connection.serve(stream));
         }
     }
 }
 
-/// Passes frames to the cluster and its replies to the client, until one of them closes.
-async fn relay<M: From<SocketEvent>>(
-    stream: TcpStream,
+/// An accepted connection. It has the fields of its [`Port`].
+struct Connection<M> {
     conn: u32,
     port: PortId,
-    mailbox: &mpsc::Sender<M>,
-    security: Option<&dyn Security>,
-) -> Result<(), FrameError> {
-    let _ = stream.set_nodelay(true);
-    let (replies, mut received) = unbounded_channel();
-    let _ = mailbox.send(SocketEvent::Open { conn, port, replies }.into());
-    let stream: Option<Box<dyn Stream>> = match security {
-        Some(security) => tokio::select! {
+    mailbox: mpsc::Sender<M>,
+    security: Option<Arc<dyn Security>>,
+    direct: Option<fn(DirectSocket) -> M>,
+}
+
+impl<M: From<SocketEvent> + Send> Connection<M> {
+    async fn serve(self, stream: TcpStream) {
+        let Connection { conn, port: port @ (_, broker), .. } = self;
+        let _ = stream.set_nodelay(true);
+        let (replies, mut received) = unbounded_channel();
+        self.tell(SocketEvent::Open { conn, port, replies });
+        let mut first = [0];
+        let is_plain = tokio::select! {
             biased;
-            stream = security.handshake(stream) => stream,
-            _closed = received.recv() => None,
-        },
-        None => Some(Box::new(stream)),
-    };
-    let Some(mut stream) = stream else { return Ok(()) };
-    let mut login = security.map(Security::login);
-    // It waits for the responses to earlier requests, and later requests wait for it.
-    let mut login_response = None;
-    let mut buffer = BytesMut::new();
-    let mut weights = VecDeque::new();
-    let mut total = 0;
-    loop {
-        while total < MAX_WEIGHT
-            && login_response.is_none()
-            && let Some(frame) = next_frame(&mut buffer)?
-        {
-            login_response = login.as_mut().and_then(|login| login.respond(&frame));
-            if login_response.is_some() {
-                break;
-            }
-            let weight = frame.len()
-                + if frame.starts_with(&[0, 0]) { PRODUCE_WEIGHT } else { OTHER_WEIGHT };
-            weights.push_back(weight);
-            total += weight;
-            let _ = mailbox.send(SocketEvent::Frame { conn, frame }.into());
+            peeked = stream.peek(&mut first) => peeked.is_ok() && first != [TLS_HANDSHAKE],
+            _closed = received.recv() => return self.tell(SocketEvent::close(conn, broker, None)),
+        };
+        let requests = Requests::new(self.security.as_deref().map(Security::login));
+        if let Some(message) = self.direct.filter(|_| is_plain) {
+            let Ok(stream) = stream.into_std() else {
+                return self.tell(SocketEvent::close(conn, broker, None));
+            };
+            let _ = self.mailbox.send(message(DirectSocket::new(conn, broker, stream, requests)));
+            return;
         }
-        if let Some(response) = login_response.take_if(|_| weights.is_empty()) {
-            if send(&mut stream, &response.bytes).await.is_err() || response.is_refusal {
-                return Ok(());
+        let stream: Option<Box<dyn Stream>> = match &self.security {
+            Some(security) => tokio::select! {
+                biased;
+                stream = security.handshake(stream) => stream,
+                _closed = received.recv() => None,
+            },
+            None => Some(Box::new(stream)),
+        };
+        let error = match stream {
+            Some(stream) => self.relay(stream, requests, received).await.err(),
+            None => None,
+        };
+        self.tell(SocketEvent::close(conn, broker, error));
+    }
+
+    fn tell(&self, event: SocketEvent) {
+        // The cluster may have stopped.
+        let _ = self.mailbox.send(event.into());
+    }
+
+    /// Passes frames to the cluster and its replies to the client, until one of them closes.
+    async fn relay(
+        &self,
+        mut stream: Box<dyn Stream>,
+        mut requests: Requests,
+        mut replies: UnboundedReceiver<Bytes>,
+    ) -> Result<(), FrameError> {
+        loop {
+            while let Some(frame) = requests.take_frame()? {
+                self.tell(SocketEvent::Frame { conn: self.conn, frame });
             }
-            continue;
-        }
-        let may_read = total < MAX_WEIGHT && login_response.is_none();
-        buffer.reserve(READ_SIZE);
-        tokio::select! {
-            // A random order would keep a trial from repeating.
-            biased;
-            reply = received.recv() => {
-                let Some(reply) = reply else { return Ok(()) };
-                total -= weights.pop_front().unwrap_or(0);
-                if send(&mut stream, &reply).await.is_err() {
+            if let Some(response) = requests.take_login_response() {
+                if send(&mut stream, &response.bytes).await.is_err() || response.is_refusal {
                     return Ok(());
                 }
+                continue;
             }
-            read = stream.read_buf(&mut buffer), if may_read => {
-                if !matches!(read, Ok(1..)) {
-                    return Ok(());
+            let may_read = requests.accepts_more();
+            requests.buffer.reserve(READ_SIZE);
+            tokio::select! {
+                // A random order would keep a trial from repeating.
+                biased;
+                reply = replies.recv() => {
+                    let Some(reply) = reply else { return Ok(()) };
+                    requests.note_reply();
+                    if send(&mut stream, &reply).await.is_err() {
+                        return Ok(());
+                    }
+                }
+                read = stream.read_buf(&mut requests.buffer), if may_read => {
+                    if !matches!(read, Ok(1..)) {
+                        return Ok(());
+                    }
                 }
             }
         }
@@ -237,22 +259,4 @@ async fn relay<M: From<SocketEvent>>(
 async fn send(stream: &mut impl Stream, bytes: &[u8]) -> io::Result<()> {
     stream.write_all(bytes).await?;
     stream.flush().await
-}
-
-/// Removes a complete frame from the buffer, and returns it without its length prefix.
-pub fn next_frame(buffer: &mut BytesMut) -> Result<Option<Bytes>, FrameError> {
-    let Some(prefix) = buffer.first_chunk::<4>() else { return Ok(None) };
-    let size = i32::from_be_bytes(*prefix);
-    let Some(length) = usize::try_from(size).ok().filter(|length| *length <= MAX_FRAME) else {
-        return Err(match prefix {
-            [0x16, 3, ..] => FrameError::Tls,
-            b"GET " | b"POST" | b"HEAD" => FrameError::Http,
-            _ => FrameError::InvalidSize { size, max: MAX_FRAME },
-        });
-    };
-    if buffer.len() < 4 + length {
-        return Ok(None);
-    }
-    buffer.advance(4);
-    Ok(Some(buffer.split_to(length).freeze()))
 }

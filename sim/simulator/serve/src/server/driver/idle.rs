@@ -5,24 +5,22 @@ use seedlog::time::Instant;
 use super::Driver;
 
 impl Driver {
-    /// Advances to the present. Returns whether the session had outputs.
+    /// Advances to the present. Returns whether a client or the caller may have new work.
     pub fn catch_up(&mut self) -> bool {
         self.now = self.time_of(self.clock.now());
         self.advance()
     }
 
-    /// Advances to the present, and passes on what is due. Returns whether there was anything.
+    /// Does the same, and also handles what the clients have sent.
     pub fn deliver(&mut self) -> bool {
-        let has_outputs = self.catch_up();
+        let mut has_work = self.catch_up();
         let messages = Vec::from_iter(self.mailbox.1.try_iter());
-        if messages.is_empty() {
-            return has_outputs;
+        if !messages.is_empty() {
+            messages.into_iter().for_each(|message| self.handle(message));
+            self.advance();
+            has_work = true;
         }
-        for message in messages {
-            self.handle(message);
-        }
-        self.advance();
-        true
+        self.poll_sockets() || has_work
     }
 
     /// Runs the cluster until `limit` or until it has an output, and skips the clock to that time.

@@ -20,8 +20,9 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
+use super::direct::DirectSocket;
 use super::security::Security;
-use super::socket::{self, BrokerPorts, Port, SocketEvent};
+use super::socket::{self, BrokerPorts, Port, READ_SIZE, SocketEvent};
 use crate::min_bytes;
 use crate::recording::Recorder;
 use crate::rule::Control;
@@ -41,6 +42,8 @@ const MAX_NOTICES: usize = 1_000;
 
 pub enum Message {
     Socket(SocketEvent),
+    /// It takes the place of the channel of its connection.
+    Direct(DirectSocket),
     Command(String, oneshot::Sender<Result<String, String>>),
     /// Responds with whether the condition became true in time.
     Wait(String, Duration, oneshot::Sender<Result<bool, String>>),
@@ -71,6 +74,12 @@ struct Waiter {
     condition: Condition,
     deadline: Instant,
     response: oneshot::Sender<Result<bool, String>>,
+}
+
+enum Socket {
+    /// The thread of the sockets sends these replies.
+    Relayed(UnboundedSender<Bytes>),
+    Direct(DirectSocket),
 }
 
 /// One port for each broker.
@@ -107,7 +116,7 @@ pub struct Driver {
     /// Whether each broker was up when the ports were last updated.
     were_up: Vec<bool>,
     connections: Arc<AtomicU32>,
-    sockets: BTreeMap<u32, UnboundedSender<Bytes>>,
+    sockets: BTreeMap<u32, Socket>,
     /// When each socket of an observed session got the response to its last request.
     idle_since: BTreeMap<u32, Instant>,
     commands: BTreeMap<u32, oneshot::Sender<Result<String, String>>>,
@@ -266,7 +275,8 @@ impl Driver {
         let count = Arc::clone(&self.connections);
         let security = self.security.clone();
         let handed_over = self.ports.add(address.port(), is_up.clone());
-        let port = Port { id, address, is_up, handed_over, mailbox, count, security };
+        let direct = self.clock.is_simulated().then_some::<fn(_) -> _>(Message::Direct);
+        let port = Port { id, address, is_up, handed_over, mailbox, count, security, direct };
         let task = tokio::spawn(port.serve(socket));
         let host = &self.placement.advertised;
         let listener = self.listeners.entry(index).or_default();
@@ -320,13 +330,34 @@ impl Driver {
             self.handle(message);
             self.advance();
         }
+        if self.clock.is_simulated() {
+            self.deliver();
+        }
         if self.now >= self.next_checkpoint {
             self.next_checkpoint = self.now + CHECKPOINT_INTERVAL;
             self.record(|recorder, driver| recorder.checkpoint(driver.now, &driver.session, false));
         }
     }
 
-    /// Advances the session to `self.now`, and passes on its outputs. Returns whether it had any.
+    /// Handles what the direct sockets have received. Returns whether a client may have woken.
+    fn poll_sockets(&mut self) -> bool {
+        let mut scratch = [0; READ_SIZE];
+        let mut events = Vec::new();
+        let mut has_woken_client = false;
+        for socket in self.sockets.values_mut() {
+            if let Socket::Direct(socket) = socket {
+                has_woken_client |= socket.poll(&mut scratch, &mut events);
+            }
+        }
+        if events.is_empty() {
+            return has_woken_client;
+        }
+        events.into_iter().for_each(|event| self.handle(event.into()));
+        self.advance() || has_woken_client
+    }
+
+    /// Advances the session to `self.now`, and passes on its outputs. Returns whether any was more
+    /// than an observation, so that a client or the caller may have new work.
     fn advance(&mut self) -> bool {
         let waiters = &mut self.waiters;
         let mut satisfied = Vec::new();
@@ -343,14 +374,18 @@ impl Driver {
         for waiter in self.waiters.extract_if(.., is_over) {
             let _ = waiter.response.send(Ok(false));
         }
-        let has_outputs = self.session.has_outputs();
-        for output in self.session.take_outputs() {
+        let outputs = self.session.take_outputs();
+        let has_outputs = outputs.iter().any(|output| !matches!(output, Output::Observed(..)));
+        for output in outputs {
             match output {
-                Output::Reply { conn, bytes } if self.sockets.contains_key(&conn) => {
+                Output::Reply { conn, bytes } if let Some(socket) = self.sockets.get_mut(&conn) => {
                     if self.session.is_observed {
                         self.idle_since.insert(conn, self.now);
                     }
-                    drop(self.sockets[&conn].send(bytes));
+                    match socket {
+                        Socket::Relayed(replies) => drop(replies.send(bytes)),
+                        Socket::Direct(socket) => socket.send(bytes),
+                    }
                 }
                 Output::Close { conn } if self.sockets.remove(&conn).is_some() => {}
                 Output::Done { id, result } if self.commands.contains_key(&id) => {
@@ -409,7 +444,7 @@ impl Driver {
     fn handle(&mut self, message: Message) {
         match message {
             Message::Socket(SocketEvent::Open { conn, port: (index, broker), replies }) => {
-                self.sockets.insert(conn, replies);
+                self.sockets.insert(conn, Socket::Relayed(replies));
                 let client =
                     self.listeners.get(&index).and_then(|listener| listener.client.clone());
                 self.input(Input::Open { conn, broker, client });
@@ -427,6 +462,12 @@ impl Driver {
                 }
                 if self.sockets.remove(&conn).is_some() {
                     self.input(Input::Close { conn });
+                }
+            }
+            Message::Direct(direct) => {
+                // The cluster may have closed the connection meanwhile.
+                if let Some(socket) = self.sockets.get_mut(&direct.conn()) {
+                    *socket = Socket::Direct(direct);
                 }
             }
             Message::Command(text, response) => {

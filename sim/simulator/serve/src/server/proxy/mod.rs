@@ -167,6 +167,7 @@ impl Proxy {
                 mailbox: self.sender.clone(),
                 count: Arc::clone(&self.connection_count),
                 security: None,
+                direct: None,
             };
             tokio::spawn(port.serve(listener));
             addresses.insert(*node, Endpoint { host: "127.0.0.1".into(), port: address.port() });

@@ -9,7 +9,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use crate::server::socket::{READ_SIZE, SocketEvent, next_frame};
+use crate::server::requests::next_frame;
+use crate::server::socket::{READ_SIZE, SocketEvent};
 
 pub enum Event {
     Client(SocketEvent),
