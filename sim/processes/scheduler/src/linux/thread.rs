@@ -29,6 +29,8 @@ pub struct NewDescriptor {
 pub struct Progress {
     /// When it was first handled.
     pub started: Option<Nanos>,
+    /// When its wait for a futex times out.
+    pub futex_deadline: Option<Nanos>,
     /// The result that another thread has given it.
     pub result: Option<i64>,
     /// Whether it has waited for descriptors, and none has become ready.

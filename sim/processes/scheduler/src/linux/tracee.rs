@@ -122,8 +122,10 @@ impl Tracee {
     }
 
     pub fn finish(&mut self, result: i64) -> io::Result<()> {
-        self.place = Place::Code;
-        self.registers.write_result(self.id, result)
+        match std::mem::replace(&mut self.place, Place::Code) {
+            Place::Entry => self.registers.skip_call(self.id, result),
+            Place::Code | Place::Exit => self.registers.write_result(self.id, result),
+        }
     }
 
     /// Runs calls before the first instruction of a new program. `site` is the address of an

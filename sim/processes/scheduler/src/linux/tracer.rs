@@ -9,7 +9,7 @@ use seedlog_ptrace::procfs;
 use seedlog_ptrace::sys::{Request, event_thread, ptrace, signal_code};
 
 use super::arch::{BLOCKED_COUNTER, Registers};
-use super::calls::{LISTENER_MARK, Outcome, work_of};
+use super::calls::{LISTENER_MARK, Outcome, may_need_listener, work_of};
 use super::state::Tracer;
 use super::thread::Progress;
 use super::tracee::Place;
@@ -205,12 +205,13 @@ impl Tracer {
 
     fn enter_call(&mut self, id: i32) -> io::Result<Turn> {
         let has_listener = self.process_of(id).inherited.listener.is_some();
-        let needs_listener = has_listener && event_thread(id)? == LISTENER_MARK;
         let thread = self.thread(id);
         thread.tracee.enter()?;
+        let number = thread.tracee.call().number;
+        let needs_listener =
+            has_listener && may_need_listener(number) && event_thread(id)? == LISTENER_MARK;
         thread.progress = Progress { needs_listener, ..Progress::default() };
-        let work = work_of(thread.tracee.call().number);
-        Ok(Turn::ends_if(self.policy.charge(id, work)))
+        Ok(Turn::ends_if(self.policy.charge(id, work_of(number))))
     }
 
     /// Executes the instruction at which a thread has faulted, if it reads the counter.

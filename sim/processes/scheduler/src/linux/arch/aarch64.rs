@@ -150,6 +150,11 @@ impl Registers {
         write_set(thread, NT_ARM_SYSTEM_CALL, &c_int::try_from(call.number).unwrap_or(NO_CALL))
     }
 
+    /// Ends a call that has not begun.
+    pub fn skip_call(&self, thread: i32, result: i64) -> io::Result<()> {
+        self.write_result(thread, result)
+    }
+
     /// Ends the call of a thread, whether it has run or not.
     pub fn write_result(&self, thread: i32, result: i64) -> io::Result<()> {
         let mut values = self.0;

@@ -2,10 +2,12 @@
 
 use std::arch::x86_64::__cpuid_count;
 use std::io;
+use std::mem::offset_of;
 
 use libc::user_regs_struct;
 use seedlog_ptrace::call::Call;
 use seedlog_ptrace::procfs::Memory;
+use seedlog_ptrace::sys::check;
 use seedlog_ptrace::time::{Nanos, SIMULATED_CLOCKS};
 use seedlog_ptrace::vdso::{Function, STUB_DATA, STUB_SIZE};
 
@@ -174,6 +176,18 @@ impl Registers {
     /// Replaces the call that a thread is about to begin.
     pub fn write_call(&self, thread: i32, call: Call) -> io::Result<()> {
         self.with_call(call).write(thread)
+    }
+
+    /// Ends a call that has not begun. The kernel writes two registers much faster than all.
+    pub fn skip_call(&self, thread: i32, result: i64) -> io::Result<()> {
+        let changes = [
+            (offset_of!(user_regs_struct, orig_rax), -1),
+            (offset_of!(user_regs_struct, rax), result),
+        ];
+        changes.into_iter().try_for_each(|(offset, value)| {
+            // SAFETY: The arguments are numbers.
+            check(unsafe { libc::ptrace(libc::PTRACE_POKEUSER, thread, offset, value) }).map(drop)
+        })
     }
 
     /// Ends the call of a thread, whether it has run or not.

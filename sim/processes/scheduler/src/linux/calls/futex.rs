@@ -83,7 +83,9 @@ impl Tracer {
     fn wait_for_futex(&mut self, id: i32, futex: &Futex) -> Handled {
         let Futex { address, value, timeout, .. } = *futex;
         self.futex_waiters.retain(|waiter| waiter.thread != id);
-        if read_int(&self.memory(id), address)? != value {
+        if self.has_passed(self.threads[&id].progress.futex_deadline) {
+            return Ok(fail(libc::ETIMEDOUT));
+        } else if read_int(&self.memory(id), address)? != value {
             return Ok(fail(libc::EAGAIN));
         }
         let has_bits = futex.command() == libc::FUTEX_WAIT_BITSET;
@@ -97,6 +99,7 @@ impl Tracer {
             Waiting::Interrupted if timeout == 0 => Outcome::Run,
             Waiting::Interrupted => fail(libc::EINTR),
             Waiting::Begun => {
+                self.thread(id).progress.futex_deadline = deadline;
                 let process = self.thread(id).process;
                 let bits = if has_bits { futex.bits } else { ALL_BITS };
                 let is_shared = futex.is_shared();

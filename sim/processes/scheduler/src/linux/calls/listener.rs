@@ -8,7 +8,7 @@ use std::io::{Read as _, Write as _};
 use std::rc::Rc;
 
 use seedlog_ptrace::call::{Call, failure};
-use seedlog_ptrace::numbers::AUDIT_ARCH;
+use seedlog_ptrace::numbers::{AUDIT_ARCH, EPOLL_WAIT, POLL};
 
 use super::{Handled, Outcome, SUCCESS, fail, read_bytes, read_int, read_words, write_bytes};
 use crate::platform::descriptors::Substituted;
@@ -25,6 +25,16 @@ const SEND: i32 = 1;
 const IS_VALID: i32 = 2;
 const ADD_DESCRIPTOR: i32 = 3;
 const FLAG_CONTINUE: i32 = 1;
+
+/// Isolation has no interest in waits and reads. They are the most frequent calls, so this saves a
+/// request for the data of most stops.
+pub const fn may_need_listener(number: i64) -> bool {
+    let is_wait = matches!(
+        number,
+        libc::SYS_futex | POLL | libc::SYS_ppoll | EPOLL_WAIT | libc::SYS_epoll_pwait
+    );
+    !is_wait && number != libc::SYS_read
+}
 
 /// Encodes the instruction of a filter that returns an action.
 fn return_instruction(action: u32) -> [u8; 8] {

@@ -22,7 +22,7 @@ use seedlog_ptrace::numbers;
 use seedlog_ptrace::procfs::Memory;
 
 use self::files::PathArgument;
-pub use self::listener::LISTENER_MARK;
+pub use self::listener::{LISTENER_MARK, may_need_listener};
 use super::protocol;
 use super::state::Tracer;
 use crate::policy::{Class, STEP, Work};

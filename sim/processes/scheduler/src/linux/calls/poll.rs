@@ -114,17 +114,19 @@ impl Tracer {
         let memory = self.memory(id);
         let mut bytes = read_bytes(&memory, list, count_of(count)? * POLLFD_SIZE)?;
         let mut interests = Vec::new();
+        let mut has_old_events = false;
         for entry in bytes.as_chunks_mut::<POLLFD_SIZE>().0 {
             let [number @ .., low, high, _, _] = *entry;
             interests.push(Interest {
                 number: i32::from_ne_bytes(number),
                 events: i16::from_ne_bytes([low, high]),
             });
+            has_old_events |= entry[POLLFD_SIZE - 2..] != [0, 0];
             entry[POLLFD_SIZE - 2..].fill(0);
         }
         let outcome =
             self.await_any(id, &interests, deadline, if has_millis { 0 } else { mask })?;
-        if matches!(outcome, Outcome::Return(_)) {
+        if has_old_events && matches!(outcome, Outcome::Return(_)) {
             write_bytes(&memory, list, &bytes)?;
         }
         Ok(outcome)
