@@ -132,6 +132,10 @@ impl Quorum {
         *flushed = (*flushed).max(through.min(end));
     }
 
+    pub fn held(&self, node: NodeId) -> Option<&ShadowLog> {
+        self.replicas.get(&node).map(|replica| &replica.log)
+    }
+
     /// Replaces a restarted node's log with the durable contents of its disk. Records in a snapshot
     /// need not be in the log.
     pub fn recover(&mut self, node: NodeId, log: ShadowLog, snapshot: Option<Offset>) {

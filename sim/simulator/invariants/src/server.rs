@@ -82,7 +82,7 @@ impl Checkers {
         for log in &disk_state.logs {
             match ShadowName::from(&*log.name) {
                 ShadowName::Metadata => {
-                    let kept = RecoveredLog::read(&log.chunks).log;
+                    let kept = RecoveredLog::read(&log.chunks, self.quorum.held(node)).log;
                     self.quorum.recover(node, kept, snapshot.map(|point| point.offset));
                     let mut last = log.chunks.last().into_iter().flat_map(seedlog::record::batches);
                     if last.any(|batch| batch.is_err()) {
@@ -90,7 +90,7 @@ impl Checkers {
                     }
                 }
                 ShadowName::Partition(id) => self.with_partition(id, |partition, cx, checks| {
-                    let mut recovered = RecoveredLog::read(&log.chunks);
+                    let mut recovered = RecoveredLog::read(&log.chunks, partition.held(node));
                     if clean && let Some(old) = partition.held(node) {
                         recovered.keep_uncut(old, &log.chunks);
                     }

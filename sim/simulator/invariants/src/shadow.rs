@@ -2,8 +2,8 @@
 //! nodes.
 
 use std::collections::VecDeque;
-use std::fmt;
 use std::hash::Hasher as _;
+use std::{fmt, ptr};
 
 use bytes::Bytes;
 use rustc_hash::FxHasher;
@@ -27,6 +27,8 @@ pub struct ShadowBatch {
     pub digest: u64,
     /// The uncompressed batch after any compaction. Empty if compaction removed it.
     pub bytes: Bytes,
+    /// Whether a recovery has found the checksum of these bytes to be correct.
+    pub(super) is_verified: bool,
 }
 
 impl ShadowBatch {
@@ -45,6 +47,7 @@ impl ShadowBatch {
             epoch: header.leader_epoch,
             digest: digest(&bytes),
             bytes: opened.flatten().unwrap_or(bytes),
+            is_verified: false,
         }
     }
 
@@ -167,6 +170,7 @@ impl ShadowLog {
         let known = self.batches.get_mut(index).filter(|batch| batch.base == base);
         if let Some(batch) = known.filter(|batch| left.len() < batch.bytes.len()) {
             batch.bytes = left;
+            batch.is_verified = false;
         }
     }
 
@@ -214,8 +218,12 @@ impl ShadowLog {
     /// Returns the base offset of the first batch for which `other` has a batch from a different
     /// epoch.
     pub(super) fn first_replaced(&self, other: &ShadowLog) -> Option<Offset> {
+        let mut others = other.batches.iter().peekable();
         let is_replaced = |local: &&ShadowBatch| {
-            other.at(local.base).is_some_and(|it| it.base <= local.last && it.epoch != local.epoch)
+            // The logs usually have the same batches, so most need no search.
+            while others.next_if(|it| it.base < local.base).is_some() {}
+            let found = others.next_if(|it| it.base == local.base).or_else(|| other.at(local.base));
+            found.is_some_and(|it| it.base <= local.last && it.epoch != local.epoch)
         };
         self.batches.iter().find(is_replaced).map(|batch| batch.base)
     }
@@ -248,23 +256,37 @@ pub struct RecoveredLog {
 }
 
 impl RecoveredLog {
-    /// Parses the chunks on disk, up to the first bytes that are not a batch.
+    /// Parses the chunks on disk, up to the first bytes that are not a batch. `old` is the log
+    /// before the restart. Its verified batches are reused if the disk has the very same bytes,
+    /// because a long run would otherwise spend much of its time on checksums.
     #[must_use]
-    pub fn read(chunks: &[Bytes]) -> Self {
+    pub fn read(chunks: &[Bytes], old: Option<&ShadowLog>) -> Self {
         let mut recovered = RecoveredLog::default();
+        let mut known = old.iter().flat_map(|old| &old.batches).peekable();
         let mut is_whole = true;
-        for batch in chunks.iter().flat_map(record::batches) {
-            let Ok((header, stored)) = batch else { break };
-            is_whole &= record::verify(&stored).is_ok();
-            let batch = ShadowBatch::of(&header, stored);
+        let mut add = |batch: ShadowBatch| {
             if recovered.log.is_empty() {
                 recovered.log = ShadowLog::starting_at(batch.base);
                 recovered.log.batches.reserve(chunks.len());
             }
+            is_whole &= batch.is_verified;
             if is_whole {
                 recovered.whole = batch.last.next();
             }
             recovered.log.append(batch);
+        };
+        'chunks: for chunk in chunks {
+            let is_same = |it: &&ShadowBatch| it.is_verified && ptr::eq(&*it.bytes, &**chunk);
+            if let Some(batch) = known.next_if(is_same) {
+                add(batch.clone());
+                continue;
+            }
+            for batch in record::batches(chunk) {
+                let Ok((header, stored)) = batch else { break 'chunks };
+                let is_verified = record::verify(&stored).is_ok();
+                while known.next_if(|it| it.base <= header.base_offset).is_some() {}
+                add(ShadowBatch { is_verified, ..ShadowBatch::of(&header, stored) });
+            }
         }
         recovered
     }
