@@ -109,6 +109,7 @@ macro_rules! apis {
 
         impl Request {
             #[must_use]
+    #[inline]
             pub const fn api(&self) -> Api {
                 match self {
                     $(Request::$api(_) => Api::$api,)*
@@ -118,6 +119,7 @@ macro_rules! apis {
 
         impl Response {
             #[must_use]
+    #[inline]
             pub const fn api(&self) -> Api {
                 match self {
                     $(Response::$api(_) => Api::$api,)*

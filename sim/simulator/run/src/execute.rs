@@ -53,14 +53,20 @@ pub fn finish(run: Run) -> Report {
     finish_while(run, |_| true).expect("the run is never canceled")
 }
 
-/// Continues a run until it ends or panics. Calls `proceed` before every event, and returns `None`
+/// Continues a run until it ends or panics. Calls `proceed` from time to time, and returns `None`
 /// if that cancels the run.
 #[must_use]
 pub fn finish_while(mut run: Run, proceed: impl Fn(&Run) -> bool) -> Option<Report> {
-    match caught(|| while proceed(&run) && run.step() {}) {
+    match caught(|| while proceed(&run) && step_some(&mut run) {}) {
         Ok(()) => run.is_over().then(|| run.report()),
         Err(payload) => Some(panicked(&run, &*payload)),
     }
+}
+
+/// Runs the events between two calls of `proceed`. Returns whether the run goes on.
+fn step_some(run: &mut Run) -> bool {
+    const EVENTS: usize = 256;
+    (0..EVENTS).all(|_| run.step())
 }
 
 /// Returns the message and location of a panic that [`caught`] caught.

@@ -206,6 +206,7 @@ impl Connections {
     }
 
     /// Returns the connection that `process` accepted as `conn`, if its end is still open.
+    #[inline]
     pub(super) fn accepted(&self, process: ProcessId, conn: ConnId) -> Option<ConnectionRef> {
         let name = ConnectionRef::from_inbound(conn)?;
         let end = self.slots.get(wide(name.index))?.connection.as_ref()?.end(Side::Server);
@@ -235,6 +236,7 @@ impl Connections {
         (connection.generation == name.generation).then_some(connection)
     }
 
+    #[inline]
     pub(super) fn get_mut(&mut self, name: ConnectionRef) -> Option<&mut Connection> {
         let connection = self.slots[wide(name.index)].connection.as_mut()?;
         (connection.generation == name.generation).then_some(connection)

@@ -37,6 +37,7 @@ impl Digest {
     }
 
     /// Adds the hash of one step to the digest.
+    #[inline]
     pub(super) fn join(&mut self, step: DigestStep) {
         let DigestStep { first, second } = step;
         let low = fold(self.low ^ first, FIRST) ^ self.high.rotate_left(32);

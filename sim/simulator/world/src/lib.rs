@@ -166,6 +166,7 @@ pub struct World<N: Node> {
 }
 
 impl ProcessId {
+    #[inline]
     fn index(self) -> usize {
         usize::try_from(self.0).expect("an index fits")
     }

@@ -72,6 +72,7 @@ impl Cluster {
     }
 
     #[must_use]
+    #[inline]
     pub fn count(&self, role: Role) -> u32 {
         match role {
             Role::Broker => self.brokers,
@@ -91,6 +92,7 @@ impl Cluster {
     }
 
     #[must_use]
+    #[inline]
     pub fn who(&self, process: ProcessId) -> ProcessName {
         let mut number = process.0;
         for role in [
@@ -153,6 +155,7 @@ impl Cluster {
 
     /// Returns the node id of a server.
     #[must_use]
+    #[inline]
     pub fn node(&self, process: ProcessId) -> Option<NodeId> {
         let (base, index) = match process.0.checked_sub(self.brokers) {
             None => (0, process.0),

@@ -179,6 +179,7 @@ impl Coordinators {
     }
 
     /// Returns whether [`Self::take_transitions`] has anything to do.
+    #[inline]
     pub fn has_news(&self) -> bool {
         !self.transitions.is_empty() || !self.new_leaders.is_empty()
     }
