@@ -324,7 +324,6 @@ const CYCLIC_IMPORTS: &[Import] = &[
     Import { folder: "sim/simulator/invariants", from: "partition", to: "compaction" },
     Import { folder: "sim/simulator/invariants", from: "partition", to: "transaction" },
     Import { folder: "sim/simulator/conformance", from: "responses", to: "logs" },
-    Import { folder: "sim/application/runner", from: "spec", to: "recording" },
     Import { folder: "sim/simulator/world", from: "connection", to: "hold" },
 ];
 
@@ -498,7 +497,10 @@ fn may_be_exempt(name: &str) -> bool {
         "sim/application/proxy/src/",
         "sim/application/stores/",
         "sim/application/supervisor/src/",
+        "sim/application/logs/src/",
         "sim/application/runner/src/",
+        "sim/application/spec/src/",
+        "sim/application/trial/src/",
         "sim/tests/test/",
         "sim/check/",
         "tools/mutation-",

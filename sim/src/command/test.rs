@@ -310,7 +310,7 @@ fn run_one(
     replayed: Option<PathBuf>,
     args: &TestArgs,
 ) -> Result<Tested, CommandError> {
-    args.record.iter().try_for_each(|path| test.start_recording(path))?;
+    args.record.iter().try_for_each(|path| seedlog_runner::start_recording(&mut test, path))?;
     let outcome = with_console(args.verbose, |console| {
         search(&test, replayed.is_some(), args.html.is_some(), console)
     });
@@ -402,7 +402,7 @@ pub fn command(args: &TestArgs, words: &[OsString]) -> Result<u8, CommandError> 
     if args.verbose {
         outcome.show_classes();
     }
-    let recorded = test.finish_recording(&outcome);
+    let recorded = seedlog_runner::finish_recording(&mut test, &outcome);
     let lines_written = lcov.map(|file| file.write(&outcome.lcov())).transpose();
     let exit_code = output.write(report(test.name(), outcome, args.html.is_some()))?;
     recorded?;

@@ -64,6 +64,7 @@ fn directory(name: &str) -> PathBuf {
 fn sim(directory: &Path) -> Command {
     let mut sim = Command::new(env!("CARGO_BIN_EXE_sim"));
     sim.current_dir(directory).env("TMPDIR", directory.join("tmp"));
+    sim.env("SEEDLOG_CACHE_DIR", directory.join(".cache"));
     sim.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     sim
 }

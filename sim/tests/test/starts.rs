@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -67,6 +68,36 @@ fn a_boot_jar_starts_unpacked_and_with_an_archive_unless_the_user_forbids_it() {
     assert!(log(directory, 1).contains("packed: false, archive: true"), "{}", log(directory, 1));
     expect(replay(directory, &[FAILED_SEND], &["--plain-start"]), 1, "never reached invoices");
     assert!(log(directory, 2).contains("packed: true, archive: false"), "{}", log(directory, 2));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_kept_start_cache_is_used_only_for_the_same_jar_and_while_it_is_intact() {
+    let Some(directory) = &boot_project("kept-cache", "drops") else { return };
+    let archives = || {
+        let caches = fs::read_dir(directory.join(".cache/starts")).expect("a cache is kept");
+        let paths = caches.flatten().map(|cache| cache.path().join("files/0/classes.jsa"));
+        Vec::from_iter(paths.map(|path| (fs::metadata(&path).expect("it exists").ino(), path)))
+    };
+    let finds_loss = || expect(replay(directory, &[FAILED_SEND], &[]), 1, "never reached invoices");
+    finds_loss();
+    let first = archives();
+    finds_loss();
+    assert_eq!(archives(), first);
+    assert!(log(directory, 2).contains("packed: false, archive: true"), "{}", log(directory, 2));
+
+    fs::remove_file(&first[0].1).expect("the archive can be removed");
+    fs::write(&first[0].1, "damaged").expect("the file is writable");
+    finds_loss();
+    assert!(fs::metadata(&first[0].1).is_ok_and(|archive| archive.len() > 1_000));
+
+    // The class keeps its size.
+    fs::write(directory.join("App.java"), APP.replace("packed: ", "PACKED: ")).expect("it writes");
+    let build = Command::new("sh").args(["-c", BUILD]).current_dir(directory).status();
+    assert!(build.is_ok_and(|status| status.success()));
+    finds_loss();
+    assert!(log(directory, 4).contains("PACKED: false, archive: true"), "{}", log(directory, 4));
+    assert_eq!(archives().len(), 2);
 }
 
 #[test]

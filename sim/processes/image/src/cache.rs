@@ -40,6 +40,14 @@ struct Layer<'a> {
     digest: Digest,
 }
 
+/// Returns the directory that has all of seedlog's caches, if a variable names one.
+#[must_use]
+pub fn user_cache_directory() -> Option<PathBuf> {
+    let path = |name| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let general = path("XDG_CACHE_HOME").or_else(|| Some(path("HOME")?.join(".cache")));
+    path("SEEDLOG_CACHE_DIR").or_else(|| Some(general?.join("seedlog")))
+}
+
 impl Cache {
     pub fn new(directory: &Path) -> Cache {
         Cache { directory: path::absolute(directory).unwrap_or_else(|_| directory.into()) }
@@ -50,10 +58,7 @@ impl Cache {
     /// # Errors
     /// Fails if no variable names a directory.
     pub fn of_user() -> Result<Cache, Error> {
-        let path = |name| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-        let general = path("XDG_CACHE_HOME").or_else(|| Some(path("HOME")?.join(".cache")));
-        let own = path("SEEDLOG_CACHE_DIR").or_else(|| Some(general?.join("seedlog")));
-        Ok(Cache::new(&own.ok_or(Error::NoCache)?.join("images")))
+        Ok(Cache::new(&user_cache_directory().ok_or(Error::NoCache)?.join("images")))
     }
 
     /// Returns the image with a name, or at a path relative to a directory.

@@ -21,7 +21,7 @@ mod tests;
 mod tree;
 
 pub use archive::is_path;
-pub use cache::Cache;
+pub use cache::{Cache, user_cache_directory};
 pub use engine::installed_engines;
 pub use error::Error;
 pub use image::{Image, User};

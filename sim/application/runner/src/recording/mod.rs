@@ -9,7 +9,6 @@ mod competition_tests;
 #[cfg(test)]
 mod corpus;
 mod judge;
-mod redact;
 mod search;
 mod writer;
 
@@ -22,7 +21,7 @@ use seedlog_recording::Origin;
 use serde::{Deserialize, Serialize};
 
 use self::search::SearchRecord;
-pub use self::writer::Recorder;
+pub use self::writer::{finish_recording, record_search, start_recording};
 use crate::history::{InvalidLog, ObservationLog};
 use crate::report::Outcome;
 use crate::trial::Finished;

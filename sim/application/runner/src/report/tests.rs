@@ -14,8 +14,8 @@ use crate::plan::{Plan, Scope};
 use crate::results::{Results, Settings, measure};
 use crate::review::Review;
 use crate::spec::Test;
-use crate::spec::tests::{spec, test_of};
 use crate::trial::Miss;
+use seedlog_spec::fixtures::{spec, test_of};
 
 /// Returns a test of three classes. The plans below have only the last two.
 fn test() -> Test {

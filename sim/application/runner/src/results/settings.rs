@@ -89,7 +89,7 @@ impl Settings {
             kafka: test.kafka.as_ref().map(|kafka| kafka.bootstrap.clone()),
             rerun_options: test.rerun_options(),
             digest: test.digest(),
-            build: (test.shard.count > 1).then(|| test.build()),
+            build: (test.shard.count > 1).then(|| crate::fingerprint::build(test)),
             quick: test.quick.as_ref().map(|quick| QuickSettings {
                 commit: quick.changes.commit.clone(),
                 base: quick.changes.base.clone(),

@@ -22,6 +22,7 @@ use crate::claim::{Kind, highest_bound};
 use crate::conclusion::Undecided;
 use crate::coverage::{Coverage, Extent, Status, round_at};
 use crate::fault::Fault;
+use crate::fingerprint;
 use crate::plan::{Case, Plan, Position};
 use crate::report::{describe_requests, describe_rounds, number};
 use crate::results::{Results, Suspect};
@@ -380,7 +381,8 @@ impl Search<'_> {
         // A continued search draws other chains, so it could miss a bug that a chain has found.
         if next.has_finished_case() && !has_bug && (self.console.is_interrupted)() {
             let started = SystemTime::now() - self.started.elapsed();
-            results.resume = Some(next.for_files(test.installed_files(Some(started))));
+            results.resume =
+                Some(next.for_files(fingerprint::installed_files(test, Some(started))));
         }
         self.conclude(baseline, reasons, results);
         Ok(())
@@ -423,7 +425,8 @@ impl Search<'_> {
         let test = self.context.test;
         let start = Resume::start(test.digest(), &plan.cases);
         let Some(given) = &test.resume else { return start };
-        if !given.has_same_plan(&start.clone().for_files(test.installed_files(None))) {
+        if !given.has_same_plan(&start.clone().for_files(fingerprint::installed_files(test, None)))
+        {
             (self.console.line)(
                 "note: the application's files, the options or the plan have changed, so the \
                  search starts again",

@@ -54,6 +54,7 @@ use crate::discovery::TopicChoice;
 use crate::fault::Fault;
 use crate::plan::validate;
 use crate::process::{Workspace, lock};
+use crate::recording::record_search;
 use crate::report::{Outcome, describe_baseline};
 use crate::results::{Results, Settings, Topics};
 use crate::secrets::Secrets;
@@ -206,9 +207,7 @@ fn conclude(
     is_replay: bool,
     time: Duration,
 ) -> Result<Outcome, SearchError> {
-    if let Some(recorder) = &test.recorder {
-        recorder.add_search(test, &results, is_replay, time);
-    }
+    record_search(test, &results, is_replay, time);
     Ok(Outcome::new(&Settings::of(test), results, is_replay, time)?)
 }
 

@@ -17,6 +17,10 @@ pub fn prepare(
     let Some(mut cache) = StartCache::new(context.test, &context.workspace.directory) else {
         return Ok(None);
     };
+    // Only trials with the simulated clock see the cache at the same path in every test.
+    if cache.is_filling && context.clock.is_simulated() {
+        cache.reuse_kept_files(context.test);
+    }
     if !cache.is_filling {
         return Ok(Some(cache));
     }
@@ -26,7 +30,7 @@ pub fn prepare(
     };
     let activity = "starting the application once, so that later starts are quicker";
     match scheduler::run_one_until(console, activity, &console.is_interrupted, &trial) {
-        Ok(Some(run)) if run.end == End::Settled => {
+        Ok(Some(run)) if run.end == End::Settled && !(console.is_interrupted)() => {
             cache.end_filling();
             Ok(Some(cache))
         }

@@ -6,7 +6,6 @@
 
 use super::SearchError;
 use super::adapt::Attempt;
-use crate::claim::{Claim, Kind};
 use crate::history::Destination;
 use crate::inventory::{Gap, Status};
 use crate::model::Role;
@@ -40,21 +39,5 @@ impl Attempt {
             Totals::Compared if !is_comparable() => Err(SearchError::Totals(Totals::Incomparable)),
             Totals::Unexamined | Totals::Compared | Totals::Incomparable => Ok(()),
         }
-    }
-}
-
-impl Test {
-    /// Returns the test with or without the claim, also in its replay files.
-    pub(super) fn with_totals(&self, totals: Totals) -> Test {
-        let mut test = self.clone();
-        test.totals = totals;
-        if totals == Totals::Compared {
-            test.claims.push(Claim { kind: Kind::Changed, max: 0 });
-            test.spec.claim.push("changed=0".into());
-        } else {
-            test.claims.pop();
-            test.spec.claim.pop();
-        }
-        test
     }
 }

@@ -30,6 +30,8 @@ pub struct Spinning {
     deficit: Nanos,
     calls_since_delay: i64,
     total_delay: Nanos,
+    /// Whether it has spun in a stall. Only progress ends that for it.
+    has_stalled: bool,
 }
 
 impl Spinning {
@@ -51,7 +53,8 @@ impl Spinning {
         if self.deficit < SPINNING_DEFICIT || self.calls_since_delay < CALLS_PER_DELAY {
             return None;
         }
-        let delay = if activity == Activity::Stalled {
+        self.has_stalled |= activity == Activity::Stalled;
+        let delay = if self.has_stalled {
             let time = (self.total_delay / GROWTH_DIVISOR).clamp(POLLING_DELAY, MAX_SPIN_DELAY);
             Delay { time: time - time % MILLISECOND, precision: Precision::MayBeLate }
         } else if self.is_slowed_down() {

@@ -121,6 +121,16 @@ fn a_thread_that_spins_in_a_stall_soon_has_waited_ten_minutes() {
 }
 
 #[test]
+fn only_progress_ends_the_stall_of_a_spinning_thread() {
+    let rests_later = |policy: &mut Policy| {
+        if policy.now() > START + MINUTE {
+            policy.activity = Activity::Resting;
+        }
+    };
+    assert!(time_for(Activity::Stalled, &vec![Work::Call; CALLS], rests_later) > 10 * MINUTE);
+}
+
+#[test]
 fn a_thread_also_spins_if_another_wakes_it_at_once() {
     let is_woken = |policy: &mut Policy| {
         policy.wait(1, None, Precision::Exact);
