@@ -1,9 +1,11 @@
 //! The time that a process reads without a system call.
 //!
-//! Each process has a page of its own. The tracer writes it before a turn, and reads it afterward.
+//! Each program has a page of its own. The tracer writes it before a turn, and reads it afterward.
 //! Every read advances the clocks a little, so that timestamps differ. That never moves a deadline
 //! or another step.
 
+use std::fs::File;
+use std::io;
 use std::mem::offset_of;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -11,7 +13,9 @@ use seedlog_ptrace::procfs::Memory;
 use seedlog_ptrace::time::{MICROSECOND, Nanos};
 
 use super::arch::WALL_CLOCKS;
-use super::sys::from_size;
+use super::process::Process;
+use super::sys::{ClockWords, SharedPage, from_int, from_size};
+use super::tracee::Tracee;
 use crate::policy::{MAX_CLOCK_READS, STEP, round_up};
 
 pub const PAGE_SIZE: u64 = 4_096;
@@ -63,6 +67,31 @@ pub fn own_page_address() -> u64 {
     from_size(std::ptr::from_ref(&OWN_PAGE).expose_provenance())
 }
 
+/// Makes a new program map its page. Returns the address, and a mapping for the tracer, which saves
+/// two system calls in each turn. There is none if the program may not create a file in memory.
+/// `empty_text` is the address of a zero byte.
+pub fn map_page(
+    id: i32,
+    tracee: &mut Tracee,
+    empty_text: u64,
+) -> io::Result<(u64, Option<SharedPage<ClockWords>>)> {
+    let number = tracee.require(libc::SYS_memfd_create, &[empty_text, 0]).ok();
+    let shared = number.and_then(|number| {
+        let file = File::options().read(true).write(true).open(format!("/proc/{id}/fd/{number}"));
+        SharedPage::of_file(&file.ok()?, PAGE_SIZE).ok()
+    });
+    let [flags, file] = match number.filter(|_| shared.is_some()) {
+        Some(number) => [from_int(libc::MAP_SHARED), number],
+        None => [from_int(libc::MAP_PRIVATE | libc::MAP_ANONYMOUS), u64::MAX],
+    };
+    let access = from_int(libc::PROT_READ | libc::PROT_WRITE);
+    let address = tracee.require(libc::SYS_mmap, &[0, PAGE_SIZE, access, flags, file])?;
+    if let Some(number) = number {
+        tracee.require(libc::SYS_close, &[number])?;
+    }
+    Ok((address, shared))
+}
+
 pub fn is_wall_clock(clock: i32) -> bool {
     (0..32).contains(&clock) && WALL_CLOCKS >> clock & 1 == 1
 }
@@ -80,14 +109,24 @@ impl Readings {
         Readings { wall_offset, monotonic: 0, wall: 0 }
     }
 
-    pub fn begin_turn(&mut self, now: Nanos, memory: &Memory, page: u64) {
+    pub fn begin_turn(&mut self, now: Nanos, process: &Process) {
         self.monotonic = self.monotonic.max(now);
         self.wall = self.wall.max(now + self.wall_offset);
-        memory.set_words(page, [self.monotonic, 1, self.wall, MICROSECOND, MAX_CLOCK_READS]);
+        let values = [self.monotonic, 1, self.wall, MICROSECOND, MAX_CLOCK_READS];
+        let Some(page) = &process.inherited.shared_page else {
+            return process.memory.set_words(process.inherited.page, values);
+        };
+        for (word, value) in page.get().iter().zip(values) {
+            word.store(value, Ordering::Relaxed);
+        }
     }
 
-    pub fn end_turn(&mut self, memory: &Memory, page: u64) {
-        if let Some([monotonic, _, wall]) = memory.words(page) {
+    pub fn end_turn(&mut self, process: &Process) {
+        let values = match &process.inherited.shared_page {
+            Some(page) => Some(page.get().each_ref().map(|word| word.load(Ordering::Relaxed))),
+            None => process.memory.words(process.inherited.page),
+        };
+        if let Some([monotonic, _, wall, ..]) = values {
             self.monotonic = self.monotonic.max(monotonic);
             self.wall = self.wall.max(wall);
         }

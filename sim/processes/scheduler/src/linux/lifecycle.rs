@@ -12,7 +12,7 @@ use seedlog_ptrace::sys::{Request, event_thread, is_stopped, kill, ptrace, signa
 use seedlog_ptrace::vdso::auxiliary_value;
 
 use super::arch::{PATCH, STUB_CALL, TRAP_FEATURE_QUERIES};
-use super::clock::{self, PAGE_SIZE};
+use super::clock;
 use super::process::{Inherited, Process, Status, is_native};
 use super::state::Tracer;
 use super::sys::{self, from_int};
@@ -32,6 +32,8 @@ const OPTIONS: i32 = libc::PTRACE_O_TRACECLONE
 const EXITING: i32 = libc::SIGTRAP | libc::PTRACE_EVENT_EXIT << 8;
 /// The size of the random bytes that the kernel gives to a new program.
 const AT_RANDOM_SIZE: usize = 16;
+/// The position of a byte that is zero in every ELF header.
+const ELF_PADDING: u64 = 15;
 
 /// Waits until a thread has stopped. Another wait may have taken the status of that stop.
 fn await_first_stop(id: i32) -> io::Result<()> {
@@ -150,21 +152,22 @@ impl Tracer {
             && ["mysqld", "mariadbd"].contains(&procfs::program(id).as_str());
         let mode = if is_mysql { libc::PR_TSC_ENABLE } else { libc::PR_TSC_SIGSEGV };
         let mut has_set_mode = false;
-        let page = thread.tracee.before_program(vdso.stub + STUB_CALL, |tracee| {
+        let empty_text = auxiliary_value(id, libc::AT_SYSINFO_EHDR)? + ELF_PADDING;
+        let (page, shared) = thread.tracee.before_program(vdso.stub + STUB_CALL, |tracee| {
             has_set_mode =
                 tracee.require(libc::SYS_prctl, &[libc::PR_SET_TSC, mode].map(from_int)).is_ok();
             if let Some((number, arguments)) = TRAP_FEATURE_QUERIES.filter(|_| !is_mysql) {
                 _ = tracee.require(number, &arguments);
             }
-            let access = from_int(libc::PROT_READ | libc::PROT_WRITE);
-            let flags = from_int(libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
-            tracee.require(libc::SYS_mmap, &[0, PAGE_SIZE, access, flags, u64::MAX])
+            clock::map_page(id, tracee, empty_text)
         })?;
         // On x86-64, a new program keeps the mode of the old one.
         if !has_set_mode && cfg!(target_arch = "aarch64") {
             self.note_unsupported(id, "a seccomp filter that forbids prctl(PR_SET_TSC)");
         }
-        self.process_of(id).inherited.page = page;
+        let inherited = &mut self.process_of(id).inherited;
+        inherited.page = page;
+        inherited.shared_page = shared.map(Rc::new);
         vdso.set_data(id, page)
     }
 

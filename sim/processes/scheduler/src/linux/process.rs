@@ -9,7 +9,7 @@ use seedlog_ptrace::procfs::Memory;
 use seedlog_ptrace::time::Nanos;
 
 use super::breakpoints::Breakpoints;
-use super::sys;
+use super::sys::{self, ClockWords, SharedPage};
 
 /// The writing end of a pipe that takes the place of a special file, such as a timerfd. The tracer
 /// recognizes the pipe by its inode, and writes to it to make it readable.
@@ -23,6 +23,9 @@ pub struct Substitute {
 pub struct Inherited {
     /// The address of its clock page.
     pub page: u64,
+    /// The tracer's own mapping of that page, if it has one. A fork then shares the page, which is
+    /// safe because only one thread runs at a time.
+    pub shared_page: Option<Rc<SharedPage<ClockWords>>>,
     pub is_server: bool,
     /// The listener of the seccomp filter that isolates it.
     pub listener: Option<Rc<Substitute>>,

@@ -5,6 +5,7 @@
 #![expect(unsafe_code, reason = "the standard library lacks these system calls")]
 
 use std::ffi::CStr;
+use std::fs::File;
 use std::io;
 use std::mem::zeroed;
 use std::os::fd::{AsRawFd, FromRawFd as _, OwnedFd, RawFd};
@@ -80,31 +81,56 @@ pub struct SharedValues {
     pub skipped_to: AtomicI64,
 }
 
-/// Memory that a fork shares with its parent.
-pub struct SharedPage(NonNull<SharedValues>);
+/// The first words of a command's clock page.
+pub type ClockWords = [AtomicI64; 5];
 
-// SAFETY: It owns its memory, and accesses it only atomically.
-unsafe impl Send for SharedPage {}
+/// A type that fits in a page, and that another process may change at any time.
+///
+/// # Safety
+/// It consists of atomic values, and zeros are valid for them.
+pub unsafe trait Shareable {}
+
+// SAFETY: Its fields are atomic numbers and flags.
+unsafe impl Shareable for SharedValues {}
 // SAFETY: Likewise.
-unsafe impl Sync for SharedPage {}
+unsafe impl Shareable for ClockWords {}
 
-impl SharedPage {
-    pub fn new() -> io::Result<SharedPage> {
-        let flags = libc::MAP_SHARED | libc::MAP_ANONYMOUS;
+/// Memory that several processes share.
+pub struct SharedPage<T = SharedValues>(NonNull<T>);
+
+// SAFETY: It owns its mapping, and accesses it only atomically.
+unsafe impl<T: Shareable> Send for SharedPage<T> {}
+// SAFETY: Likewise.
+unsafe impl<T: Shareable> Sync for SharedPage<T> {}
+
+impl<T: Shareable> SharedPage<T> {
+    /// Returns a page that forks inherit.
+    pub fn new() -> io::Result<SharedPage<T>> {
+        SharedPage::map(libc::MAP_ANONYMOUS, -1)
+    }
+
+    /// Gives an empty file a size of at least a `T`, and maps it.
+    pub fn of_file(file: &File, size: u64) -> io::Result<SharedPage<T>> {
+        file.set_len(size.max(from_size(size_of::<T>())))?;
+        SharedPage::map(0, file.as_raw_fd())
+    }
+
+    fn map(flags: c_int, file: RawFd) -> io::Result<SharedPage<T>> {
         let access = libc::PROT_READ | libc::PROT_WRITE;
         // SAFETY: The kernel chooses a free address.
-        let address = unsafe { libc::mmap(null_mut(), 1, access, flags, -1, 0) };
+        let address =
+            unsafe { libc::mmap(null_mut(), 1, access, libc::MAP_SHARED | flags, file, 0) };
         let page = NonNull::new(address.cast()).filter(|_| address != libc::MAP_FAILED);
         page.map(SharedPage).ok_or_else(io::Error::last_os_error)
     }
 
-    pub const fn get(&self) -> &SharedValues {
-        // SAFETY: The page is mapped until the drop, and zeros are valid values.
+    pub const fn get(&self) -> &T {
+        // SAFETY: The page is mapped until the drop, and starts with zeros.
         unsafe { self.0.as_ref() }
     }
 }
 
-impl Drop for SharedPage {
+impl<T> Drop for SharedPage<T> {
     fn drop(&mut self) {
         // SAFETY: Nothing borrows the page.
         unsafe { libc::munmap(self.0.as_ptr().cast(), 1) };

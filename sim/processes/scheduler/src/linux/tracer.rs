@@ -66,7 +66,7 @@ impl Tracer {
         let page = process.inherited.page;
         let now = self.now();
         if thread.class != Class::Harness {
-            return self.readings.begin_turn(now, &process.memory, page);
+            return self.readings.begin_turn(now, process);
         }
         let has_outside_server = !self.usage.outside_servers.is_empty();
         let has_unsupported_use = self.usage.unsupported.is_some();
@@ -100,7 +100,7 @@ impl Tracer {
         if process != self.harness
             && let Some(process) = self.processes.get(&process)
         {
-            self.readings.end_turn(&process.memory, process.inherited.page);
+            self.readings.end_turn(process);
         }
         let has_only_retried = was_retrying && self.retrying.contains(&id);
         if process != self.harness && !has_only_retried {
