@@ -77,6 +77,6 @@ fn a_quick_search_does_not_start_without_its_commits_and_replay_files() {
     fs::write(directory.join("damaged.toml"), "<<<<<<< HEAD\n[[test.fault]]\n").unwrap();
     commit(directory, &["test.toml", "damaged.toml"]);
     fails(&["--quick=--all"], "no common ancestor of \"--all\"");
-    fails(&["--quick", "--budget", "full"], "stops after a time");
+    fails(&["--quick", "--budget", "full"], "is limited by time");
     fails(&["--quick"], "damaged.toml:1");
 }

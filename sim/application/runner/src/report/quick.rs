@@ -68,7 +68,7 @@ impl<'a> QuickReport<'a> {
     pub fn extent(&self, trials: &str) -> String {
         let others = match self.others {
             0 => String::new(),
-            count => format!(", {}", counted(number(count), "other")),
+            count => format!(", {}", counted(number(count), "other fault")),
         };
         let replays = counted(number(self.settings.replays.len()), "replay file");
         format!("a quick search of {trials} with {}{others} and {replays}", self.essential.text())
@@ -87,7 +87,8 @@ impl<'a> QuickReport<'a> {
 
     fn changes(&self) -> Row {
         let Some(base) = &self.settings.base else {
-            let text = "unknown, because the repository has no earlier commit; in CI, fetch two";
+            let text = "unknown, because the repository has no earlier commit; in CI, check out at \
+                        least two commits, for example with `fetch-depth: 2`";
             return ("changed", text.into());
         };
         let base = base.get(..COMMIT_DIGITS).unwrap_or(base);

@@ -133,7 +133,10 @@ pub enum SpecError {
     TableInBoth { replay: PathBuf, file: PathBuf },
     #[error("{}:{line}: test is an array; write it as one table, [test]", path.display())]
     TestArray { path: PathBuf, line: usize },
-    #[error("--quick stops after a time; pass one such as --budget 5m, or leave out --quick")]
+    #[error(
+        "a quick search is limited by time, so its budget cannot be essential or full; pass a \
+         duration such as --budget 5m, or leave out --quick"
+    )]
     QuickWithoutTime,
     #[error(transparent)]
     Git(#[from] crate::code::GitError),

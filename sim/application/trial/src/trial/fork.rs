@@ -14,6 +14,7 @@ use seedlog::collections::CollectTree as _;
 use seedlog::time::{Timestamp, millis};
 use seedlog_logins::Tls;
 use seedlog_scheduler::{Controller, Error, ForkBlocker, Running, Settings};
+use seedlog_trial_bytes::PackedTrial;
 use serde::{Deserialize, Serialize};
 
 use super::context::{Activity, Caller, Context};
@@ -58,7 +59,7 @@ enum Report {
 /// The result of a trial, and what it has changed in its copy of the shared state.
 #[derive(Deserialize, Serialize)]
 struct Ending {
-    result: Result<Option<Finished<ObservationLog>>, Forwarded>,
+    result: Result<Option<PackedTrial>, Forwarded>,
     uses_tls: bool,
     needs_copy: bool,
     live_processes: BTreeSet<String>,
@@ -205,7 +206,7 @@ impl Fork<'_> {
         send_warnings();
         let ending = Report::End(Box::new(Ending {
             result: result
-                .map(|trial| trial.map(|trial| self.to_log(trial, settings)))
+                .map(|trial| trial.map(|trial| PackedTrial(self.to_log(trial, settings))))
                 .map_err(Fatal::forward),
             uses_tls: test.tls.is_used(),
             needs_copy: shared.needs_copy.load(Ordering::Relaxed),
@@ -296,6 +297,6 @@ impl Fork<'_> {
             lock(&shared.live_processes).extend(ending.live_processes);
             merge_columns(&mut lock(&shared.known_columns), ending.known_columns);
         }
-        Ok(ending.result?)
+        Ok(ending.result?.map(|trial| trial.0))
     }
 }
