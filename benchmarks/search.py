@@ -6,7 +6,7 @@
 
 `essential` and `plan` test the fixed version of an example, and `finding` its buggy version.
 `default` searches the fixed version with the default budget. `replay` finds the bug, and measures
-only its replay against the fixed version. `essential` leaves out the random chains.
+only its second replay against the fixed version. `essential` leaves out the random chains.
 
 The builds take turns. The total is exact. The shares of the `sim` processes and of the stores are
 sampled from /proc, and the application has the rest.
@@ -194,7 +194,10 @@ def measure_replay(search: list[str], service: Service) -> Result:
         # A replay file has a command only if it does not name its test file.
         text = re.sub(r"(?ms)^command = \[.*?\]$", "", file.read_text(), count=1)
         file.write_text(text.replace("[test]\n", f"[test]\n{line}\n", 1))
-        return run([*search[:-1], "--replay", str(file)], None)
+        replay = [*search[:-1], "--replay", str(file)]
+        # The first one fills the caches.
+        run(replay, None)
+        return run(replay, None)
 
 
 def measure(sim: str, name: str, phase: str, shard: str, jobs: list[str]) -> Result:

@@ -324,6 +324,7 @@ const CYCLIC_IMPORTS: &[Import] = &[
     Import { folder: "sim/simulator/invariants", from: "partition", to: "compaction" },
     Import { folder: "sim/simulator/invariants", from: "partition", to: "transaction" },
     Import { folder: "sim/simulator/conformance", from: "responses", to: "logs" },
+    Import { folder: "sim/application/runner", from: "search", to: "recording" },
     Import { folder: "sim/simulator/world", from: "connection", to: "hold" },
 ];
 

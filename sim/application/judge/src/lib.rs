@@ -1,6 +1,6 @@
 //! The decisions of `sim test`, as pure functions of recorded trials.
 //!
-//! This crate does no I/O and reads no clock. `seedlog-runner` runs the application, and passes
+//! This crate does no I/O and reads no clock. `seedlog-trial` runs the application, and passes
 //! each finished [`trial`] here.
 //!
 //! - **The record.** A [`history`] has each [`event`] and each [`call`] of a trial. [`tokens`]

@@ -11,6 +11,7 @@
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "it runs real processes")]
 
 pub mod cluster;
+mod code_files;
 pub mod dependency;
 pub mod discovery;
 pub mod files;

@@ -1,4 +1,4 @@
-//! The tests of queries need a database, and are in `seedlog-runner`.
+//! The tests of queries need a database, and are in `seedlog-trial`.
 
 use super::*;
 use crate::fixtures::{Builder, Sent, copier};

@@ -13,7 +13,7 @@ use std::time::SystemTime;
 use ignore::WalkBuilder;
 use rustc_hash::FxHasher;
 
-use crate::fingerprint::add_content;
+use crate::code_files::add_content;
 
 /// The cache of a service with Spring and JPA has about 150 MB.
 const MAX_KEPT: usize = 4;

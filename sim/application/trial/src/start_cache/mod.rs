@@ -21,7 +21,7 @@ use tracing::info;
 
 use self::command::{Application, JarArgument};
 use self::kept::{KeptCache, digest_of};
-use crate::fingerprint::node_sources;
+use crate::code_files::node_sources;
 use crate::spec::Test;
 
 /// The name of the copy in the directory of a trial.
@@ -151,8 +151,8 @@ impl StartCache {
         Some(hasher.finish())
     }
 
-    /// Takes the files that an earlier test of the same code has kept, if they are intact. Otherwise
-    /// they are kept once this cache is filled.
+    /// Takes the files that an earlier test of the same code has kept, if they are intact.
+    /// Otherwise they are kept once this cache is filled.
     pub fn reuse_kept_files(&mut self, test: &Test) {
         let place = seedlog_image::user_cache_directory().zip(self.key(test));
         let Some((caches, key)) = place else { return };
