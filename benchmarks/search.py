@@ -214,7 +214,7 @@ def measure(sim: str, name: str, phase: str, shard: str, jobs: list[str]) -> Res
         return run([*command, "--", service.fixed_command], None)
     has_budget = "`full`" in usage.stdout
     budget = {"essential": "essential", "plan": "full"}[phase] if has_budget else "10h"
-    if phase == "essential" and "`chains`" in usage.stdout:
+    if phase == "essential" and has_budget:
         command += ["--skip", "chains"]
     command += ["--shard", shard, "--budget", budget, "--", service.fixed_command]
     return run(command, None if has_budget else phase)
